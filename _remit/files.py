@@ -4,8 +4,6 @@ Text is UTF-8, UTF-16 or UTF-32, and may use any line ending. Errors name the fi
 position and the cause. They never quote the content, which may be a secret.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

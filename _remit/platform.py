@@ -5,8 +5,6 @@ a server needs, such as user names, assume POSIX. Features are detected by name,
 system by removing names.
 """
 
-from __future__ import annotations
-
 import errno
 import io
 import os

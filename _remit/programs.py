@@ -1,7 +1,5 @@
 """Paths of programs that stay valid after this shell has ended."""
 
-from __future__ import annotations
-
 import os
 import re
 

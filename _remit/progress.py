@@ -3,8 +3,6 @@
 Adapters report their requests through a context variable, so no limit has to be passed down to them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager

@@ -3,8 +3,6 @@
 Unlike with `asyncio.timeout`, another task can stop the block too, and choose the exception.
 """
 
-from __future__ import annotations
-
 import asyncio
 from types import TracebackType
 from typing import Self

@@ -1,7 +1,5 @@
 """Builds the TLS context of every client, so that all of them accept the same certificates on every Python."""
 
-from __future__ import annotations
-
 import os
 import re
 import ssl

@@ -1,7 +1,5 @@
 """Carries a proposal's W3C `traceparent` from the engine to the clients that call a system."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """Hosts and origins."""
 
-from __future__ import annotations
-
 from typing import Final
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """An OpenID Connect client for the authorization-code flow with PKCE. Authlib validates the provider's tokens."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator, Mapping, Sequence

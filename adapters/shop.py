@@ -3,8 +3,6 @@
 Only a documented response proves anything. For example, a proxy's 404 page does not mean that a record is absent.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from typing import Final

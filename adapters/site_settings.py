@@ -1,7 +1,5 @@
 """The settings of a connector that works on one of the home's WordPress sites."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import ClassVar
 

@@ -3,8 +3,6 @@
 Limits only ever narrow. The issuer writes them into a token's authorization details and expiry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final

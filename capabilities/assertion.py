@@ -4,8 +4,6 @@ As with tokens, the key determines the algorithm, length and shape are checked f
 An assertion names exactly one issuer and lasts at most five minutes. The caller records its ID to prevent reuse.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final

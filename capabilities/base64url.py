@@ -4,8 +4,6 @@ The standard decoder accepts padding, stray characters and non-zero trailing bit
 spellings.
 """
 
-from __future__ import annotations
-
 import base64
 import string
 from typing import Final

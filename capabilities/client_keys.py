@@ -1,7 +1,5 @@
 """The private key of a registered client, and the assertions that it signs. `assertion` verifies them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import jwt

@@ -5,8 +5,6 @@ redacts the token and revokes it. The search runs in linear time and matches any
 (RFC 9068 §2.1), even if it is unsigned or embedded in other text.
 """
 
-from __future__ import annotations
-
 import binascii
 import json
 import re

@@ -4,8 +4,6 @@ A token has at most one detail per intent. An unknown member, action or limit ma
 Remit could not enforce it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection
 from dataclasses import dataclass

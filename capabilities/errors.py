@@ -9,8 +9,6 @@
 Messages never repeat token text, claim values or file content. `field` is always a name defined by Remit.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import ClassVar
 

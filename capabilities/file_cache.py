@@ -3,8 +3,6 @@
 Edits to configuration and keys apply without a restart, and unauthenticated requests cannot force repeated parsing.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from functools import lru_cache

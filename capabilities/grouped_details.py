@@ -8,8 +8,6 @@ It expands to ordinary details, here with the resources `refund/live/*` and `tic
 any others, so a group can grant nothing that they could not.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from capabilities.errors import CredentialCode, CredentialError

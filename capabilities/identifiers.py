@@ -4,8 +4,6 @@ Every name in a token has one of these ASCII forms, so it can be compared bytewi
 resource pattern. The checks run in linear time.
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal, TypeGuard
 
 SEGMENT_CHARS_MAX: Final = 64

@@ -5,8 +5,6 @@ the issuer holds the private key. The caller must record the token's jti in the 
 decision.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from enum import StrEnum

@@ -4,8 +4,6 @@ Key URLs and keys embedded in tokens are never used. A set with any invalid key 
 then keeps the previous set.
 """
 
-from __future__ import annotations
-
 import hashlib
 import logging
 from collections.abc import Iterable, Mapping

@@ -10,8 +10,6 @@ recorded by token ID, never by the token's text.
 PyJWT is imported on first use. It loads the X.509 parser, and most commands only need this module's limits.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cache
 from typing import TYPE_CHECKING, Final

@@ -6,8 +6,6 @@ symbolic link is followed only if this user or root owns it; otherwise another u
 secret. Windows has no such owners and modes, so they are not checked there.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 import tempfile

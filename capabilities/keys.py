@@ -7,8 +7,6 @@ Approvals, other actions and logins each have their own signing prefix, which no
 cannot be reused for another purpose.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Narrows a client's permissions to those it requests (RFC 9396 §5). A request can never add any."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

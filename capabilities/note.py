@@ -4,8 +4,6 @@ Notes have their own key, and their text starts with their origin, so a note's s
 approval or a token.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hashlib

@@ -7,8 +7,6 @@ one touch, the passkey signs `BATCH_DOMAIN` followed by their hashes, and those 
 `webauthn` is imported on first use, because it is slow to load and most commands never need it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from typing import Final

@@ -8,8 +8,6 @@ a resource refers to a list by its position:
 The expanded resources are validated like any others, so a list can grant nothing that they could not.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from itertools import islice

@@ -4,8 +4,6 @@ Its resources have the form `INTENT/PLACE/SCOPE`, without wildcards. It is not a
 have an intent named `read`. A token without this detail can read nothing.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from capabilities.errors import CredentialCode, CredentialError

@@ -4,8 +4,6 @@ A resource has one to eight segments joined by `/`, as in `site/blog/article-002
 be `*`, which matches exactly one segment. There are no other wildcards and no decoding, and matching takes linear time.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

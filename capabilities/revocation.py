@@ -4,8 +4,6 @@ Every fence checks its grant's six scopes against the stored revocations in its 
 revocation stops the next write.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import assert_never

@@ -3,8 +3,6 @@
 When a command is accepted, its permissions are stored as its grant. The store checks the grant at every fence.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from capabilities import strict_json

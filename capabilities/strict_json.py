@@ -6,8 +6,6 @@ surrogates. It runs in linear time and limits size and depth. Callers with large
 because each one takes far more memory than its text.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

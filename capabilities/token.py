@@ -10,8 +10,6 @@ Times are whole epoch seconds, rounded down, and clocks may differ by SKEW_S. Ev
 unknown claims are rejected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from functools import lru_cache

@@ -5,8 +5,6 @@ the steps read. A changed saga gets a new version. Older versions stay in the ca
 version that it started with.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache

@@ -4,8 +4,6 @@ The gateway checks arguments, token and scope. Policy, freezes, idempotency and 
 admission transaction using only Remit's database, so proposals are accepted even while external systems are down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """The engine's settings and their defaults. Durations are in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Decides which systems get a proposal's trace context."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING

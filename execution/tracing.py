@@ -6,8 +6,6 @@ call. Without an SDK nothing is recorded and spans are nearly free. Attributes h
 The context is W3C Trace Context (`traceparent` and `tracestate`). Malformed values are ignored, as it requires.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext

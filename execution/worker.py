@@ -7,8 +7,6 @@ is harmless too, because a saga runs only under its lease and from its stored st
 A saga starts at once unless its lane has a backlog. It then waits in `Backlogs`, which shares the worker fairly.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping

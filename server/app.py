@@ -3,8 +3,6 @@
 No production credential is read here. `server.intents.ports` builds the adapters that need them.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager, nullcontext

@@ -1,7 +1,5 @@
 """Exit codes, and the error type that the command line and the console report to operators."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final
 

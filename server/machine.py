@@ -1,7 +1,5 @@
 """The real clock, IDs and randomness. Other code receives them as arguments, so simulations can replace them."""
 
-from __future__ import annotations
-
 import random
 import secrets
 import time

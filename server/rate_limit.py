@@ -1,7 +1,5 @@
 """Rate limits for callers, and concurrency limits that protect one process."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import Counter, OrderedDict

@@ -7,8 +7,6 @@ Calls run in threads, which cannot be cancelled. The thread and a caller that ti
 whether to commit or abandon, so an abandoned transaction never commits later.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import hashlib

@@ -6,8 +6,6 @@ PostgreSQL settings are applied per transaction, not as startup options: PgBounc
 options, and would pass session settings on to their next client.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

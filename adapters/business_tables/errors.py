@@ -4,8 +4,6 @@ PostgreSQL and MySQL errors are classified by SQLSTATE, which does not depend on
 is used only where the driver reports no SQLSTATE: for SQLite, and for errors while connecting.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy.exc import IntegrityError, InterfaceError, NoSuchTableError, OperationalError, SQLAlchemyError

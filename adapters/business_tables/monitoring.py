@@ -4,8 +4,6 @@ The table has one row per article for the operator's monitoring system to read. 
 `adapters.business_tables.connection` for how transactions are run.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import sqlalchemy as sa

@@ -5,8 +5,6 @@ against the application in the same transaction, with the row locked where possi
 application that has just changed. See `adapters.business_tables.connection` for how transactions are run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict, fields
 from decimal import Decimal

@@ -5,8 +5,6 @@ final; a deliberate repeat or a later version has its own key. An incident is wr
 `adapters.business_tables.connection` for how transactions are run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict
 from typing import Final

@@ -4,8 +4,6 @@ A change passes through `statement`, `preview`, `review`, `write` and `undo`. Ea
 differs, which shared code reaches through `parts`.
 """
 
-from __future__ import annotations
-
 from adapters.database.loading import deferred, load
 from adapters.database.settings import Settings
 from adapters.database.tools import SCHEMA_READ, SQL_CHANGE, SQL_READ

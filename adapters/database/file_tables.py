@@ -1,7 +1,5 @@
 """The argument `files`. Every process of a home imports this, so it must not import what reads a file."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, WithJsonSchema

@@ -1,7 +1,5 @@
 """The functions that the connector and its tools declare. `loading` finds them here by name."""
 
-from __future__ import annotations
-
 from adapters.database.batches.tool import SQL_TOOL
 from adapters.database.connection.client import Database
 from adapters.database.connection.sweep import sweep

@@ -1,7 +1,5 @@
 """Imports `implementation` on first use. A process that only lists or approves commands needs no SQL parser."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from importlib import import_module
 from operator import attrgetter

@@ -6,8 +6,6 @@ their absence then proves nothing about the commands from before.
 
 # ruff: noqa: S608 (the table's name is quoted, and the values are Remit's own)
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

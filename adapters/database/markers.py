@@ -6,8 +6,6 @@ write was undone. Markers of release 0.4.0 have neither. Their write was undone 
 
 # ruff: noqa: S608 (the table's name is quoted, and values are parameters)
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections.abc import AsyncIterator, Mapping

@@ -1,7 +1,5 @@
 """Finds a database's own implementation of a class that shared code declares."""
 
-from __future__ import annotations
-
 from abc import ABC
 from functools import cache
 from importlib import import_module

@@ -3,8 +3,6 @@
 It is a file in the home. A change of the URL in remit.toml would end the system's rules and approved commands.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import threading

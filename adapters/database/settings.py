@@ -1,7 +1,5 @@
 """The settings of one database, which `remit wrap NAME --database` writes to remit.toml."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from abc import abstractmethod

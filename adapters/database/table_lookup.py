@@ -1,7 +1,5 @@
 """Looks up the tables that a limit or an approval rule names, and what their triggers write."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from difflib import get_close_matches
 from typing import Any, Final

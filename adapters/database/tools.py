@@ -1,7 +1,5 @@
 """Declares the connector's tools. Every process of a home imports this, so it must not import what runs them."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Final, Literal, Self
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator

@@ -1,7 +1,5 @@
 """What a running process has learned about columns from their values. It is kept only in memory."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 

@@ -4,8 +4,6 @@ Reads raise Unprepared if GitHub gives no usable response. Everything is read by
 diff is about.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """What `remit doctor` reports about a GitHub repository."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -4,8 +4,6 @@ An object's name is the SHA-1 of its content, so storing it again is harmless an
 The formats are described in "Git Internals - Git Objects".
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A branch's marker is in its head commit's message, which takes one request to re
 cached, and one listing reads a limited number of them to leave API quota for commands.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Final

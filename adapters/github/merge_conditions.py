@@ -1,7 +1,5 @@
 """Reads what decides whether GitHub merges a pull request: its head's checks, and the base branch's rules."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field

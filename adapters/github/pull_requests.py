@@ -4,8 +4,6 @@ Our marker is an HTML comment in the body. GitHub refuses a second open pull req
 a lookup to find out whose the first one is.
 """
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from _remit.error_codes import ErrorCode

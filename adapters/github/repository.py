@@ -10,8 +10,6 @@ our commit is an ancestor, otherwise `branch_taken`. A 404 proves absence only i
 and can read its base branch.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

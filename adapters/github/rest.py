@@ -6,8 +6,6 @@ unrecognized one leaves a write's outcome unknown and makes a read `CannotTell`.
 the REST API" and the endpoint pages on docs.github.com.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Final

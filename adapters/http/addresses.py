@@ -1,7 +1,5 @@
 """Split URLs, and tell public IP addresses from private ones."""
 
-from __future__ import annotations
-
 import ipaddress
 from typing import Final
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """Two requests under one attempt, of which the second only tidies up after the first has landed."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Its transport uses `httpcore.AsyncHTTP11Connection`, which has no code to connec
 retry after the fence. The client keeps no state: it stores no cookies and reads no settings from the environment.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -3,8 +3,6 @@
 Remit asks for uncompressed responses, but some hosts compress them anyway, occasionally twice.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import Final
 

@@ -1,7 +1,5 @@
 """HTTP/1.1 on one stream that is already open. Nothing here can connect or retry."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import selectors

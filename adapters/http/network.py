@@ -3,8 +3,6 @@
 Proxy variables in the environment are ignored, so that credentials only travel where the configuration says.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import ssl
 from dataclasses import dataclass, field

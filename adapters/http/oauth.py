@@ -1,7 +1,5 @@
 """Fetches and renews OAuth 2.0 access tokens with the client credentials grant (RFC 6749 §4.4)."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Callable

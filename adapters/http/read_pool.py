@@ -4,8 +4,6 @@ After sleep or a change of network, a pooled connection looks open but never res
 server, so the read is sent once more on a new connection while the first keeps waiting. Writes never come here.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """HTTP response values, and strict, size-limited parsing of their bodies and headers. Uses no local clock."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

@@ -16,8 +16,6 @@ A write is `Unsent` if there was no connection or the peer closed it before the 
 A complete response is classified by the system's adapter, which falls back to `responses.classify_undocumented`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

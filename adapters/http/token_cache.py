@@ -1,7 +1,5 @@
 """Keeps a system's access token in memory, and lets concurrent calls share the request for a new one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ They have no fence and no journal entry, because losing or repeating one changes
 a saga sends goes through the engine instead.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.outcomes import WriteOutcome

@@ -12,8 +12,6 @@ If the connection ends between two requests, the write stops, because nothing ma
 of such a write are longer, because its last request can start later than a single request would.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import math

@@ -1,7 +1,5 @@
 """The Kubernetes connector: reads, and writes that are previewed by a dry run and sent with preconditions."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from adapters.kubernetes.connection.api import Api

@@ -1,7 +1,5 @@
 """The keys of `[intent.NAME]` for a Kubernetes cluster."""
 
-from __future__ import annotations
-
 import base64
 import re
 from typing import Final

@@ -4,8 +4,6 @@ Events carry text that agents wrote, such as article titles. It is sent as plain
 channel, apply formatting or add a link.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from functools import partial

@@ -3,8 +3,6 @@
 The text can come from an agent. It is passed as data, never as part of a script, and cannot apply markup.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import html

@@ -3,8 +3,6 @@
 All three report errors with HTTP 200. Even their plain text has markup for mentions, and no escape for it.
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import re

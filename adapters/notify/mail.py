@@ -11,8 +11,6 @@ if the relay takes fewer recipients. Each message has its own connection, becaus
 response to the next command.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import hashlib

@@ -19,8 +19,6 @@ The URL must use HTTPS unless it is on this machine. The peer address is checked
 private address receives nothing unless the configuration allows it.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hashlib

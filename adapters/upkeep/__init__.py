@@ -1,7 +1,5 @@
 """The upkeep connector: the routine work on a WordPress site. Every write goes through Remit's plugin."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.upkeep import comments, redirects, terms

@@ -1,7 +1,5 @@
 """Sends requests to the upkeep routes of Remit's plugin, and turns failures into the connector API's errors."""
 
-from __future__ import annotations
-
 import base64
 import json
 import secrets

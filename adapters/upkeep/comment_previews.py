@@ -1,7 +1,5 @@
 """What the approver sees of a change of comments, given what the plugin has found. No I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field

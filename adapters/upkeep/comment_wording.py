@@ -1,7 +1,5 @@
 """The words of a page that moderates or answers comments: one list of plain texts for each outcome. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """The tools that list, moderate and answer comments."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Annotated, Any, Final, Literal, Self

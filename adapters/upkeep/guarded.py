@@ -1,7 +1,5 @@
 """The preview, write, lookup and undo that all kinds of change share. `guarded-writes.php` is the other half."""
 
-from __future__ import annotations
-
 import hashlib
 import inspect
 from collections.abc import Awaitable, Callable, Mapping

@@ -1,7 +1,5 @@
 """Completes the preview of a change to terms or redirects, given the earlier calls of its plan."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from adapters.upkeep.guarded import CHANGED_SINCE, Found, SiteCall

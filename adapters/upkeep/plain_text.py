@@ -1,7 +1,5 @@
 """Turns the HTML that WordPress stores for a comment into the text that its readers see. It hides nothing."""
 
-from __future__ import annotations
-
 import re
 from html import unescape
 from typing import Final

@@ -1,7 +1,5 @@
 """The tools that list, add and remove redirects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated, Any, Final
 

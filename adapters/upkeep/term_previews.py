@@ -1,7 +1,5 @@
 """Turns what the plugin has found about a category or tag into the page of its change, or of the undo."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final

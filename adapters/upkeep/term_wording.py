@@ -3,8 +3,6 @@
 Version 1.6 of the plugin gives neither `listed_posts` nor `menu_links`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final

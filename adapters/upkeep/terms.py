@@ -1,7 +1,5 @@
 """The tools that list, create, change, merge and delete categories and tags."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any, Final, Literal, Self
 

@@ -1,7 +1,5 @@
 """What URLs of the site answer now, and whether they can be the ends of a redirect."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Iterable

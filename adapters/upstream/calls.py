@@ -1,7 +1,5 @@
 """The interface of an upstream, and the calls that it takes."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace

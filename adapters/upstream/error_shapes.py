@@ -1,7 +1,5 @@
 """Recognizes the errors that servers return as ordinary results, without `isError` or an HTTP error status."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

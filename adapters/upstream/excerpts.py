@@ -3,8 +3,6 @@
 Errors often come with a whole object attached, such as a payment and its client secret. That part is left out.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

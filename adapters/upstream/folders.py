@@ -1,7 +1,5 @@
 """Checks the folder in which a server's program runs."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Recognizes the failures that GraphQL APIs report with HTTP 200."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import jmespath

@@ -1,7 +1,5 @@
 """An HTTP API as an upstream. Its requests go through the shared transport, with the system's credentials."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Mapping

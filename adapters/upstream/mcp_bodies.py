@@ -1,7 +1,5 @@
 """Repairs the messages in a hosted MCP server's responses before the SDK parses them, as for a server over stdio."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from contextlib import suppress

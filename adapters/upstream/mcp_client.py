@@ -6,8 +6,6 @@ After an error, later calls to a hosted server get a new session, and a stdio se
 progress. If a hosted server has forgotten its session, a read is repeated once in a new one, but never a write.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

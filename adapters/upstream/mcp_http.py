@@ -1,7 +1,5 @@
 """The HTTP client that the MCP SDK uses to reach other servers, with Remit's network settings and size limit."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from contextlib import aclosing, suppress

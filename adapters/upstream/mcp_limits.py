@@ -1,7 +1,5 @@
 """Replaces a server's oversized response with an error for its own request, so that other calls are unaffected."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Repairs messages that break the MCP schema in small ways. The SDK would drop them, and a write would seem lost."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 Remit refuses both. It does not declare these capabilities either, so a server that can work without them does not ask.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final

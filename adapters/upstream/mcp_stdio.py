@@ -4,8 +4,6 @@ The SDK's own stdio transport buffers a line of any length, so one large tool re
 The server's stderr may hold secrets, so only its end is kept, to explain an exit.
 """
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import tempfile

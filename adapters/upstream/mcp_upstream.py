@@ -1,7 +1,5 @@
 """An MCP server as an upstream. It compares each call with the server's list of tools before it makes it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds a server's program and its interpreter outside the shell that wrapped it, and after an upgrade of Node."""
 
-from __future__ import annotations
-
 import glob
 import os
 import re

@@ -1,7 +1,5 @@
 """What an upstream returned: an HTTP response or a tool's result."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

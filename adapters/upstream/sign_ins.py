@@ -5,8 +5,6 @@ refresh under one file lock, and reread the file once they hold it. The SDK's OA
 its own copy of the tokens, and it resends a request after a 401.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

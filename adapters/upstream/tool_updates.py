@@ -1,7 +1,5 @@
 """How an MCP upstream asks whether a call survives an update of its tool."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 from adapters.upstream.responses import CallResponse

@@ -8,8 +8,6 @@
 A 403 or 404 without Cloudflare's JSON envelope came from a proxy and proves nothing.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Final

@@ -18,8 +18,6 @@ If the account is full before the shared check exists, one article's check takes
 paused check is not pinged.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Final

@@ -4,8 +4,6 @@ Agents choose these URLs, so no credential is sent and every redirect is checked
 allowed by name is resolved once, and contacted only if all its addresses are public.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Iterable, Sequence

@@ -10,8 +10,6 @@ A host name is resolved once. The connection goes to the resolved address, and o
 prevents DNS rebinding. URLs with credentials are skipped.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

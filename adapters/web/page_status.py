@@ -4,8 +4,6 @@ Only configured origins are requested, also when following a redirect, and no cr
 availability; `remit audit` compares content.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 from urllib.parse import urljoin

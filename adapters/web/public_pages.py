@@ -12,8 +12,6 @@ A copy older than the purge is compared with an uncached read, and counts as fre
 clock is never used.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import secrets

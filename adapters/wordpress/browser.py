@@ -4,8 +4,6 @@ The account can see more than an agent may, so every row is checked here, whatev
 fields leave this module, which keeps out post passwords, e-mail addresses and private meta.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import re

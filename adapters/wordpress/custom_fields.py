@@ -1,7 +1,5 @@
 """ACF fields and custom taxonomies in the rows, schemas and requests of the REST API. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

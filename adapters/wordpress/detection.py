@@ -1,7 +1,5 @@
 """Finds the WordPress site behind a pasted URL, tests an account and reads the site's settings. Changes nothing."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Mapping

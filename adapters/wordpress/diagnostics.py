@@ -4,8 +4,6 @@ Firewalls and upload limits often affect only writes. They are tested with reque
 so WordPress responds with 404 and changes nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

@@ -5,8 +5,6 @@ first, where the editor cannot change it, and deleted only if that response show
 failure it stays in the trash, which also completes the step.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from adapters.http.chained_write import ChainedWrite

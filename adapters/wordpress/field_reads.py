@@ -1,7 +1,5 @@
 """Tells an agent which custom fields it may set, and what a post has in those of ACF and of custom taxonomies."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

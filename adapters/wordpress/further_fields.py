@@ -1,7 +1,5 @@
 """The fields of a post that a person can set in its editor, and that Remit writes only if a proposal names them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any, Final

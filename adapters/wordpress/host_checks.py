@@ -1,7 +1,5 @@
 """Finds the host's obstacles before an article meets them. Every write names object ID 0, which cannot exist."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Final

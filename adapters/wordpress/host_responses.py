@@ -4,8 +4,6 @@ A firewall can also replace the response to a write that WordPress has applied. 
 that the request has ended, and the engine still looks up its effect. Gateway errors and timeouts say not even that.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

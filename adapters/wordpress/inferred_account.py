@@ -4,8 +4,6 @@ WordPress also reports them on other routes: a post links to the actions that th
 header lists the methods that it may use.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final

@@ -9,8 +9,6 @@ A private upload has the status `private` from its first moment, until `media_mo
 An image is deleted only if nothing outside the trash is its parent, and `media_usage` finds no use of it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Find existing images in the media library: by ID, by the URL of any of their sizes, or by their bytes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

@@ -4,8 +4,6 @@ WordPress shows a file's record to visitors only if it is not private, and is at
 Moving a file twice is harmless. Each request has its own connection, because many hosts close one after a response.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Callable, Sequence

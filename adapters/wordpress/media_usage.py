@@ -5,8 +5,6 @@ since the upload, of every post type. An Editor cannot read widgets, a theme's s
 pages are searched too. They also show what other plugins keep in their own tables.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field

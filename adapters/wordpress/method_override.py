@@ -1,7 +1,5 @@
 """Finds a form of DELETE that the host lets through. WordPress also takes the method from a parameter or a header."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Write and verify only the fields that an article names. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

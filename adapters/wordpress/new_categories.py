@@ -7,8 +7,6 @@ the post is written with their IDs. The approved digest covers their names in pl
 The site refuses a second category of one name and parent, so a later attempt can repeat the creation.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace

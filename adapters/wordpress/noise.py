@@ -5,8 +5,6 @@ an empty list counts as proof that a post is absent: the body must contain exact
 comments and scripts, and must not be an HTML page. Any other body is left unchanged and fails to parse later.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`execution.articles.ports.site_parts.SiteParts` over the REST API."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """How a command continues when Remit's plugin is installed or deactivated after its draft was saved. No I/O."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from adapters.wordpress.posts import Post

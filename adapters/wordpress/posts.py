@@ -6,8 +6,6 @@ are needed because WordPress has no entity tags and its modification time has a 
 plugin's If-Match value is built from the same parts, so a version means the same with and without it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Completes the read of one post with what its page prints for the search fields that Remit cannot read."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ No credential is sent. Only the origins in the site's configuration are contacte
 that the site reports can send a worker to another host.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import secrets

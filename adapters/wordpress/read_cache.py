@@ -1,7 +1,5 @@
 """What the adapter remembers of a site, and for how long. Outside a `ReadScope`, every read goes to the site."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
 from enum import Enum

@@ -4,8 +4,6 @@ Only errors raised before the row is written are listed. Errors that can also fo
 outcome unknown. WordPress rejects a disallowed upload with status 500 and stores nothing.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

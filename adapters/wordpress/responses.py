@@ -4,8 +4,6 @@ A post that exists is always reported with its id, even if its content differs; 
 Any response other than the requested post or a documented refusal is an unknown outcome.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace

@@ -4,8 +4,6 @@ Posts and media are read with `context=edit`, so a failed login returns an error
 the statuses they need, because the default omits drafts and `any` omits the trash.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ An edit that replaces markup which the account cannot write back cannot be undon
 edits. If the site drops markup that an edit adds, a part's edit is refused, while a post's approval lists the loss.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

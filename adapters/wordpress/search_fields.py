@@ -4,8 +4,6 @@ Remit's plugin exposes all of them as `remit_seo`. Without it, a site has only t
 registers. WordPress ignores what it does not know, so a request has both forms and is the same on every site.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The search appearance of one post type: `execution.articles.ports.search.SiteSearch` over the REST API."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final

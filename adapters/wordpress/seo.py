@@ -4,8 +4,6 @@ WordPress ignores meta keys that no plugin has registered for the REST API. Remi
 keeps the approved request independent of the installed plugins, and verifies the ones that the site returns.
 """
 
-from __future__ import annotations
-
 import html
 from typing import Final
 

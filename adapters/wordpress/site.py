@@ -12,8 +12,6 @@ The slug holds the marker, a hash of the installation and the business key, beca
 the plugin. A partial write is completed on the same post, since sending the approved bytes again creates no second one.
 """
 
-from __future__ import annotations
-
 import base64
 import copy
 import html

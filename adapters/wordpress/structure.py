@@ -1,7 +1,5 @@
 """`execution.articles.ports.site_structure.SiteStructure` over the REST API."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass

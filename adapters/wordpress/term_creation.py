@@ -4,8 +4,6 @@ WordPress checks that a name is free and later inserts it, without a lock. A req
 second term of that name, with a numbered slug. The lock here covers the commands of one worker.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Final

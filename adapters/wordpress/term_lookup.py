@@ -5,8 +5,6 @@ page is read in one request. In a larger one, tags are first requested by their 
 is searched for page by page. Names are always compared here, ignoring case, entities and repeated spaces.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterable

@@ -1,7 +1,5 @@
 """The categories and tags of a WordPress site: `execution.ports.Terms` over the REST API."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

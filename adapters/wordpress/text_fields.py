@@ -1,7 +1,5 @@
 """Convert between plain text and the one-line HTML that WordPress stores for term names and similar fields."""
 
-from __future__ import annotations
-
 import html
 import re
 import unicodedata

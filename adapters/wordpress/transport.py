@@ -6,8 +6,6 @@ once, to the entry point found by the lookup that precedes every write. Its dige
 approval stays valid on every worker and after a change of the permalink setting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cached_property, partial

@@ -1,7 +1,5 @@
 """Which custom post types the account may edit. A plugin can give its type capabilities that an Editor lacks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final
 

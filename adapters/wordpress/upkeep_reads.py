@@ -1,7 +1,5 @@
 """Reads what the upkeep connector has done to a post's terms, and which redirects lead to a post."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final

@@ -5,8 +5,6 @@ why. Published copies are not touched. Content that returns with a restored back
 command needs it, because no command needed it at the time of the erasure.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -5,8 +5,6 @@ changes an outcome (`execution.core.reviews.inbound`). A report that matches no 
 stable code and a hash of a provider's report are stored, never its text. The caller authenticates the source.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ history may have sent. If no history was lost, the placeholders were never sent.
 that was in flight before the move is reconciled as usual.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final

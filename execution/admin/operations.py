@@ -4,8 +4,6 @@ An action changes each saga in a guarded commit, which the worker notices at its
 with an operator's key and covers one content hash. `execution.policy.approvers` decides who may approve.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

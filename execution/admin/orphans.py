@@ -4,8 +4,6 @@ An audit opens these reviews and closes those that no longer apply (`execution.c
 event chain and needs no worker, so a ruling on it is stored with the signed operator actions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 

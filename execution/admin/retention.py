@@ -5,8 +5,6 @@ open review, an open attempt, a lock or recent events. An article's current publ
 versions and withdrawals are compared with it. A command that stays does not block any other.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from functools import partial

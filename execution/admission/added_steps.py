@@ -1,7 +1,5 @@
 """Freezes an article's added steps with its plan, and turns one of them into a proposal of its own intent."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Mapping
 from dataclasses import asdict, replace

@@ -1,7 +1,5 @@
 """Admits the calls of a group: all are checked when the group is proposed, and each is inserted at its turn."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from _remit.error_codes import ErrorCode

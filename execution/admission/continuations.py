@@ -1,7 +1,5 @@
 """Decides whether a request that has had an effect may get one more command, which only a person can approve."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.calls.batches import has_left_some_for_later, has_stopped_early, shortfall_of

@@ -1,7 +1,5 @@
 """Loads the recent proposals of one object in full."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.command import Command, SagaState

@@ -1,7 +1,5 @@
 """Lets an agent ask again for a proposal that expired without a decision, or that an upgrade kept from running."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from execution.admission.groups import has_unreproducible_call

@@ -4,8 +4,6 @@ A group stores one erasable document for each call, and its frozen parameters na
 becomes a command only when its turn comes, because its key and its checks may depend on the calls before it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ The current state is whatever the newest successful pivot left: a publication, o
 Nothing else is stored about an object.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Writes a proposal that has passed its checks to the journal, inside the caller's transaction."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

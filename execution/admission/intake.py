@@ -10,8 +10,6 @@ The command, its steps, its grant, the token's use and the outbox entry commit t
 nothing, so that the agent's retry is a new proposal, or the whole command, which the retry gets back as a duplicate.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Compares a proposal with the command that already has its key: a duplicate, a conflict or a deliberate repeat."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Builds what admission writes: the saga with all its steps, its grant and its first events."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import asdict, dataclass
 from typing import Any, Final

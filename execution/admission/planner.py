@@ -1,7 +1,5 @@
 """The part of admission that precedes the transaction: finding a proposal's intent, key, content and frozen plan."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -5,8 +5,6 @@ publication, and nothing supersedes a withdrawal. A command past its pivot's fen
 outcome is unknown, later proposals are refused and must be retried.
 """
 
-from __future__ import annotations
-
 from _remit.error_codes import ErrorCode
 from execution.admission.history import ObjectHistory
 from execution.catalog import Catalog, CatalogEntry

@@ -1,7 +1,5 @@
 """Tenant quotas, which apply across all agents, tokens and decisions."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.admission.new_saga import PlannedProposal

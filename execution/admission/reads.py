@@ -6,8 +6,6 @@ schedule changes, so they do not.
 Only the agent that asked gets a result. A revocation or a freeze also withholds earlier results.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import dataclass, replace

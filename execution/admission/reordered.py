@@ -1,7 +1,5 @@
 """Recognizes a duplicate whose objects have their members in another order. Business keys ignore that order."""
 
-from __future__ import annotations
-
 from execution.core.calls.member_order import MEMBER_ORDER
 from execution.core.command import Command, parse_params
 from execution.core.plans.groups import listed_calls

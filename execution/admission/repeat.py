@@ -5,8 +5,6 @@ and the content's author still cannot approve it. Admission applies the same che
 original must be terminal, quiescent and the newest generation.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from capabilities.details import SCHEDULE_S_MAX

@@ -4,8 +4,6 @@ A late retry looks exactly like a new request with the same values, so Remit nev
 states the difference by naming the earlier command in `repeat_of`. That call has its own key and is safe to retry.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

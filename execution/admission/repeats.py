@@ -1,7 +1,5 @@
 """What the journal says about a call that an agent has made before, for deciding whether it is a retry."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 

@@ -15,8 +15,6 @@ workflow ID that the call would have without a request ID is its *values key*, w
 A declared key or an article's version stays as it is, so there a new ID never makes a second command.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Admission checks for `publish_at`, and for proposals that would cancel an approved schedule."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.admission.new_saga import PlannedProposal, grant_until_ms, long_schedule

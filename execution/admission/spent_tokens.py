@@ -1,7 +1,5 @@
 """The refusal for a token that has no proposals left."""
 
-from __future__ import annotations
-
 import json
 import math
 from typing import Final

@@ -1,7 +1,5 @@
 """Find the stored files that a proposal refers to, besides its content."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from functools import partial

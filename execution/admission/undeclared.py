@@ -1,7 +1,5 @@
 """Finds the arguments of a wrapped call that its tool would probably ignore."""
 
-from __future__ import annotations
-
 from execution.catalog import Catalog
 from execution.core.calls.attachments import unsealed_plan
 from execution.core.calls.tools import wrapped_tool_name

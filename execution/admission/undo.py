@@ -1,7 +1,5 @@
 """Gives an undo the authority of the command that it reverses."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from execution.core.calls.tools import required_token_action

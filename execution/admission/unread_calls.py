@@ -3,8 +3,6 @@
 Admission accepts no new call of a tool before this is done, so that none can be an unnoticed respelling of them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Accepts the pictures and files that agents upload, within their quotas, and removes those that have expired."""
 
-from __future__ import annotations
-
 import hashlib
 import math
 from collections.abc import Sequence

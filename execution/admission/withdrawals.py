@@ -5,8 +5,6 @@ once the command has an ending, and a withdrawal is refused once something was s
 after a failed call, so the agent cannot keep a part of what was approved as a whole.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial

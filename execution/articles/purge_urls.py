@@ -4,8 +4,6 @@
 previous version. Other entries are literal URLs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 from urllib.parse import urlsplit

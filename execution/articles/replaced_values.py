@@ -1,7 +1,5 @@
 """Loads what a command has saved of the post that it overwrote."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

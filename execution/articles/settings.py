@@ -1,7 +1,5 @@
 """The settings of publishing. Every decision records their hash, also in a home that never loads the saga."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final

@@ -6,8 +6,6 @@ stalled work in the journal (`stalled`). It repairs nothing. On request it opens
 SUCCESS but is no longer reported as verified. An unchanged finding does not open a second review.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final

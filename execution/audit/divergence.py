@@ -1,7 +1,5 @@
 """Journals an audit's finding that has no review, so that the command's status does not deny it."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Look up the effects of finished sagas in the external systems, one object at a time and rate-limited."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Record an audit finding as a review, in one guarded commit that does not need the saga's lease."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import Final

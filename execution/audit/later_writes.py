@@ -1,7 +1,5 @@
 """Remembers which fields the audited commands wrote, so that Remit's own later writes are not reported as edits."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from pathlib import PurePosixPath

@@ -1,7 +1,5 @@
 """Journals that a system has lost a write, or has it again, so that the command's status stays true."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from typing import Final

@@ -4,8 +4,6 @@ A marker is a hash of the installation and the business key and cannot be revers
 are computed and compared with what each system lists.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, fields

@@ -1,7 +1,5 @@
 """The scope of an audit and its findings."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field

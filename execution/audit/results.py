@@ -3,8 +3,6 @@
 If two tools of a wrapped server name one object differently, Remit's own later call makes the earlier one look changed.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """Finds the writes that had been reverted when a later command wrote the same field, which hides that from a read."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace

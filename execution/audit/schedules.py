@@ -1,7 +1,5 @@
 """Checks approved schedules ahead of their date, and opens a review for each one that would not be published."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 

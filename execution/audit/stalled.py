@@ -1,7 +1,5 @@
 """Find stalled work from the journal alone: forgotten reviews, unfinished compensations and stuck commands."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from itertools import islice
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads the objects of finished commands, and says of each command whether its values are still there."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@ A new field needs a default that keeps the old behaviour, so that parameters fro
 hash.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

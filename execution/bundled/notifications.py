@@ -4,8 +4,6 @@ A message cannot be recalled or looked up, so it is sent last and never resent a
 The review names the message id to look for, which derives from the business key and is the same on every attempt.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A round-robin queue over tenants, so that one tenant's backlog does not delay the others."""
 
-from __future__ import annotations
-
 from collections import OrderedDict, deque
 from collections.abc import Collection
 

@@ -5,8 +5,6 @@ its path, leaves nothing stale after a crash, and does not get in the way of cop
 disk, and it may be deleted at any time.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import AsyncIterator, Sequence

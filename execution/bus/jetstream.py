@@ -4,8 +4,6 @@ Due sagas go through a JetStream work queue, which delivers each to one worker. 
 reaches every process and stores nothing.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections import deque
 from collections.abc import AsyncIterator, Sequence

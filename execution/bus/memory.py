@@ -1,7 +1,5 @@
 """The in-process bus that wakes sagas. It may lose, duplicate or reorder messages; the sweep covers for that."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -3,8 +3,6 @@
 Anything else is ignored, so processes of different releases can share a bus.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

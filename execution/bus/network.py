@@ -4,8 +4,6 @@ It carries due sagas to workers, and signals to every process. The connection is
 any error. While there is none, messages stay in the process that published them, and the others poll the journal.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence

@@ -1,7 +1,5 @@
 """The interface of the command bus."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from execution.core.command import DueSaga

@@ -4,8 +4,6 @@ A signal is only a topic: the ID of a command or read that has changed, or NEW_R
 authority. A waiter reads the journal after every wait, and every wait has a timeout, so a lost signal only delays it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Decides whether an agent may withdraw its proposal or stop its plan, and recognizes one that it has withdrawn."""
 
-from __future__ import annotations
-
 from itertools import dropwhile
 from typing import Final
 

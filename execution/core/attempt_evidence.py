@@ -1,7 +1,5 @@
 """What a step's attempts show about its effect. Both the decisions and the outcome of a step build on this."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

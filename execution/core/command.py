@@ -4,8 +4,6 @@ A `SagaState` is loaded and committed as one aggregate. Every commit raises the 
 makes the commit fail and the owner reload. Times are Unix milliseconds on the store's clock.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable, Mapping

@@ -9,8 +9,6 @@ fill all ten blocks of `remit card`, so that operators can look them up during a
 `P` is the bundle of ports that the definition's functions use.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Awaitable, Callable, Mapping

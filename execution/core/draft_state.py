@@ -1,7 +1,5 @@
 """What has become of an article's waiting draft in WordPress. Nothing here is signed."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass
 from enum import StrEnum

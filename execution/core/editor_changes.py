@@ -1,7 +1,5 @@
 """What an editor changed in an article's waiting draft, as its approval request records it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from html import unescape

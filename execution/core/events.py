@@ -5,8 +5,6 @@ The hash covers the stored bytes, so verification needs no re-serialization: SHA
 type, actor, time and body, each prefixed with its length.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The file that a read exports."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Final
 

@@ -4,8 +4,6 @@
 this module has only what every command needs to tell whether it has any.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final

@@ -4,8 +4,6 @@ The standard constructor of a frozen dataclass calls `object.__setattr__` once p
 instance's dictionary in one call instead, so the classes must not use slots or `__post_init__`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import MISSING, fields
 from functools import update_wrapper

@@ -1,7 +1,5 @@
 """The error codes for what a site's host or plugins put in Remit's way, and what to do about each."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

@@ -5,8 +5,6 @@ hashed with length prefixes, so different tuples cannot collide. It never includ
 id, because those differ between retries.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ This is part of the journal's format, so it does not come from the catalog: rete
 whose intent is no longer configured. New kinds use the defaults and need no entry.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -3,8 +3,6 @@
 A lane holds one agent's work of one kind for one system. It affects only when a command runs, and never what it may do.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import NamedTuple
 

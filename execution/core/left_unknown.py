@@ -3,8 +3,6 @@
 Such a write may have taken effect. If it is the pivot, the steps before it must therefore not be rolled back.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

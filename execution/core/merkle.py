@@ -4,8 +4,6 @@ The root commits to an ordered list of entries, at a cost of two hashes per entr
 entry has a given position, and can be checked without the list.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Sequence
 from typing import Final

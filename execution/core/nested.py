@@ -4,8 +4,6 @@ Their steps are rows of the parent, so they share its lease, locks, approval and
 a child from its parent. The frozen plan lists them. Their state is derived from their steps and is not stored.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final

@@ -1,7 +1,5 @@
 """The actions that a saga can need next, and the operations on claims and reviews that all its phases share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final

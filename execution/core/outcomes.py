@@ -8,8 +8,6 @@ Results are classed by what is known about the effect, never by exception type o
 reset before the commit and a drop after it look the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -5,8 +5,6 @@ point marks the later steps instead, in their `blockers` column, which only a ro
 a marked step is next. Only steps that have not started are marked, so no marked step can be on its way to a fence.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.command import Command, SagaState

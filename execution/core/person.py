@@ -1,7 +1,5 @@
 """The person whose agent proposed a command. A shared server records that at admission, so it outlives the person."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.command import Command, parse_params

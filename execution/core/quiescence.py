@@ -18,8 +18,6 @@ An `atomic` system (a transaction in a database that ends with its connection) h
 connection; it still declares its terms, they are only small.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

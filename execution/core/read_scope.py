@@ -4,8 +4,6 @@ A lookup decides whether a write is sent or has landed, and is judged by the tim
 starts without the objects that were read before it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

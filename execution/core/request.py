@@ -1,7 +1,5 @@
 """The interface of a prepared write, whose exact bytes are known before it is sent."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol, TypeGuard
 

@@ -1,7 +1,5 @@
 """Attempt limits and exponential backoff with full jitter. Outages are limited by time instead: see `outage`."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """The context for code that acts for a whole command instead of one of its steps, such as a preview or an undo."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

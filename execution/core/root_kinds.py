@@ -4,8 +4,6 @@ The two are independent, and a command of any role can also be an undo: an artic
 reverses an earlier edit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Tells one run of a saga from the next. A run ends whenever the saga has to wait, for example for a person."""
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from typing import Final
 

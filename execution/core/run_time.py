@@ -4,8 +4,6 @@ It is part of the signed statement. It also precedes the signature's text, so th
 copied, as to a plan's calls. Changing or removing it makes the signature invalid.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

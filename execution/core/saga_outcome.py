@@ -5,8 +5,6 @@ never started, and SUCCESS for one that was skipped or rolled back. Statuses, re
 therefore read `step_outcome` and `command_outcome`, and do not interpret states themselves.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final

@@ -8,8 +8,6 @@ A freeze or a missing approval is a *blocker*: a flag next to the state. If it r
 could be forgotten.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 

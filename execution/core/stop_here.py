@@ -7,8 +7,6 @@ Otherwise a cancellation that lost its race against the pivot could split a tran
 `decisions.stopping` ends such a saga.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

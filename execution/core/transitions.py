@@ -13,8 +13,6 @@ only if no attempt is unproven; otherwise DOUBT_REMAINS leads back to reconcilia
 A write in batches returns to QUEUED after each one. If a later batch is given up, those before it are its result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from types import MappingProxyType

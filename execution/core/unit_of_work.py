@@ -4,8 +4,6 @@ A `UnitOfWork` starts from the loaded saga and produces a `CommitUnit`: version-
 events. Every unit raises the root's version, so two writers can never both commit from the same state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from operator import attrgetter

@@ -4,8 +4,6 @@ A window holds only the pivot, or the notifications of a system that it names. R
 withdrawals continue. Time inside a window does not count towards approval expiry or a missed schedule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta

@@ -5,8 +5,6 @@ unknown quiescence, so only a lookup that finds the effect or an operator's ruli
 resend.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -17,8 +17,6 @@ revocations, freezes, the grant and the approval in that transaction (`execution
 whose fence committed before the revocation is not recalled. `_build_fence` lists the writes that are exempt.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import dataclass, replace
 from functools import partial

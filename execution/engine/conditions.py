@@ -1,7 +1,5 @@
 """Decides whether a step with a condition runs. The decision is journaled before the step's first lookup or write."""
 
-from __future__ import annotations
-
 import json
 
 from execution.core.command import CONDITION_FALSE

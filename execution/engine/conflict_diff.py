@@ -4,8 +4,6 @@ The texts go to the content store, where they can be erased. Reviews and the jou
 never receive them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final

@@ -4,8 +4,6 @@ They were proposed for the system that the server used until then. Their pages d
 the same approval again would not tell a person what has changed.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -4,8 +4,6 @@ A review can stay open for days, and meanwhile someone may cancel what those ste
 gone. It neither sends it again nor rolls anything back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Such a command may have waited for another one on its target, which is expected 
 it for that would make every second deployment fail. `turns` does the waiting.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from execution.core.calls.attachments import opened_receipt

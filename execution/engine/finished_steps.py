@@ -1,7 +1,5 @@
 """Says which finished steps should still stand, and how to look one up. Rulings and reviews share this."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Any

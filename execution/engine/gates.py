@@ -6,8 +6,6 @@ parameters that it is built from. Passing a gate does not yet permit a write: th
 approval again for every attempt.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

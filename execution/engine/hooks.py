@@ -7,8 +7,6 @@ The type parameters stand for `LeasedSaga` and `WorkerContext`, which cannot be 
 the hooks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """Looks for a pivot that was given up, and decides whether what is found may be adopted."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from execution.core.command import Command

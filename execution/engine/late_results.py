@@ -1,7 +1,5 @@
 """Records the response to a request after its deadline, after its sender lost the lease, or after a store error."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterator

@@ -5,8 +5,6 @@ saga is reloaded and the change applied again. If the lease epoch has changed, t
 may only record the results of requests it already sent.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import asynccontextmanager, nullcontext

@@ -1,7 +1,5 @@
 """Runs a preview that may take minutes: keeps its lease, records its progress, and stops it once nobody wants it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Audits and reviews use `Observer`. It runs the same lookup as the engine and changes nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable

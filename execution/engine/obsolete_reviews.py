@@ -1,7 +1,5 @@
 """Closes the DRIFT reviews of earlier commands once a later command has overwritten the object that had drifted."""
 
-from __future__ import annotations
-
 from execution.core.command import Command, Review, SagaState
 from execution.core.next_action import close_reviews
 from execution.core.states import EffectClass, ReviewKind, State

@@ -1,7 +1,5 @@
 """Keeps the digests of erased reads in memory, because each of an agent's writes goes through the same ones."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Final
 

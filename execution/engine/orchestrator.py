@@ -11,8 +11,6 @@ Changes are collected in a `draft`, a `UnitOfWork` that is written in one transa
 `fold=False`, `LeasedSaga.commit` also advances the saga as far as it can without I/O, and returns the next action.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress

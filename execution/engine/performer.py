@@ -4,8 +4,6 @@ An exception before sending proves that nothing was sent. An exception during se
 exception's type is logged, because its message may contain text from a provider or an agent.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

@@ -8,8 +8,6 @@ Claims of steps are counted in `core.next_action.begin_dispatch`. Crashes during
 are counted here by the worker that takes over. The counts are stored, so they survive restarts.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from dataclasses import replace

@@ -4,8 +4,6 @@ It must have elapsed on the store's clock and in this process's awake time, so t
 early. The awake times are deliberately not stored: a new process waits the full period again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from execution.core.command import Attempt, SagaState

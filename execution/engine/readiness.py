@@ -4,8 +4,6 @@ A check only reads. It needs no lease, because its commit fails if the command c
 change of state is journaled, and the journal alone tells a new worker which commands to check.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -17,8 +17,6 @@ This module only reads from external systems, so it needs no authority and conti
 through a new fence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final

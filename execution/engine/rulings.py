@@ -5,8 +5,6 @@ does not prove who wrote it. Rulings respect quiescence. One that contradicts th
 that exists, is rejected and the review stays open.
 """
 
-from __future__ import annotations
-
 import logging
 from dataclasses import replace
 from typing import Any, Final

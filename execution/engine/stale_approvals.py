@@ -1,7 +1,5 @@
 """Voids an approval that has become stale, and previews its command again before a person is asked."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -14,8 +14,6 @@ A command of an exclusive intent waits for the lock on its target, which its fir
 another command has had the lock since the turn was checked, so the checks before the write have seen all of its work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace

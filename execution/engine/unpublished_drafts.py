@@ -4,8 +4,6 @@ The review only reported that Remit would not remove a post that readers get. Wi
 again with its own lookup and fence, so a draft that someone has worked on is still kept.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

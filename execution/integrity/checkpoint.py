@@ -7,8 +7,6 @@ A `restart` checkpoint records that an operator rolled the history back on purpo
 apply.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import binascii

@@ -4,8 +4,6 @@ A proof contains a signed checkpoint and each event's fields, position and Merkl
 public key. Each event's hash is recomputed from its fields, so no field can be altered.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 from collections.abc import Iterable, Mapping

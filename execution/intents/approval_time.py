@@ -1,7 +1,5 @@
 """Finds when a step was approved, if that approval has lapsed since the step's first attempt."""
 
-from __future__ import annotations
-
 from execution.core.events import FactType
 from execution.store.commands import journal, registry
 from execution.store.connection import Connection

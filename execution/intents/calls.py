@@ -11,8 +11,6 @@ Without a lookup, it resends only a step that is declared idempotent, and otherw
 In this file, `context` is the engine's record of a step, and `ctx` is the public object that an intent's code receives.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

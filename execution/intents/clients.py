@@ -1,7 +1,5 @@
 """A worker's clients for one intent: opened on first use, replaced when a secret changes, closed at shutdown."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable

@@ -4,8 +4,6 @@ Later requests depend on earlier results, and an SDK does not expose its bytes. 
 plan instead of one request, and the engine verifies it before every write.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

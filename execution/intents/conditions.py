@@ -1,7 +1,5 @@
 """Gives a step's `run_if` its results, and keeps it from deciding on one that nobody knows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any

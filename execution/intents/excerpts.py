@@ -1,7 +1,5 @@
 """Limits a system's messages and outputs in size and removes credentials from them, before they are stored."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """What the test harness, `remit intent test` and the simulation share to inject faults into a write."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from enum import StrEnum
 from typing import Final

@@ -4,8 +4,6 @@ A saga's steps are fixed, so it has one for each possible item, and a command pl
 engine, the approval and an undo see nothing but these steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Manual follow-up tasks that any saga can leave to operators."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.follow_up import FollowUp, SagaEnding

@@ -1,7 +1,5 @@
 """The arguments of an intent that are pictures or HTML. A picture is stored apart, and named by its hash."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The types that describe an intent. Each validates itself, so an unsafe intent fails when its module is imported."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

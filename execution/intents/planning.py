@@ -1,7 +1,5 @@
 """Turns a tool call into a proposal, and a proposal into the frozen plan that is approved and run. No I/O."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -4,8 +4,6 @@ A wrapped tool can also mask credentials that Remit does not know. `secrets_of` 
 functions here also apply the patterns of `secrets.credentials`.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import logging

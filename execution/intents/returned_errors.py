@@ -1,7 +1,5 @@
 """Recognizes an error or a redirect that an action has returned instead of raising it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Final

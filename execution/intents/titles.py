@@ -1,7 +1,5 @@
 """The title of a proposal whose intent declares none: what the intent does, and the arguments that name its object."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

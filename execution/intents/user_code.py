@@ -1,7 +1,5 @@
 """Runs an intent author's functions without letting them block or crash the worker."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

@@ -1,7 +1,5 @@
 """What an intent declares so that its write can be recovered and undone: reads of its objects, and an inverse."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Builds the event for a command's current status. It has no arguments or messages, and of results only URLs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum

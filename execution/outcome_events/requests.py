@@ -4,8 +4,6 @@ A request has all commands that an agent proposed under one request ID, with any
 request by itself. An undo without an ID joins the request of what it undoes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from execution.core.calls.requests import request_id_of

@@ -7,8 +7,6 @@ A sender claims all commands of a request together, and posts only the earliest 
 sent after that one was accepted, whichever sender takes it. Other requests do not wait.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections import Counter

@@ -4,8 +4,6 @@ That plan belongs to no request, so it has no events. Its calls have them instea
 agent's that was undone, from the last call that undid a part of it.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from execution.core.calls.undo import undoes

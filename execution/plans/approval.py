@@ -5,8 +5,6 @@ neither does the link to the group. Each fence follows the signatures to the gro
 the call's document and preview, and compares those with the command. A command that is not covered asks a person.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable, Mapping, Sequence

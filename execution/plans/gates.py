@@ -4,8 +4,6 @@ A call is inserted in the transaction that lists it in the group's progress, so 
 no lease and no lock while a call runs. The call wakes it when it ends, and polling covers a lost message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace

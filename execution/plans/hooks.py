@@ -1,7 +1,5 @@
 """Implements the engine's protocols for plans. `execution.engine.hooks` describes each method."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from execution.core.command import Approval, Command

@@ -4,8 +4,6 @@ A server usually works through its own requests in order. So a person is asked o
 another system.
 """
 
-from __future__ import annotations
-
 from execution.core.calls.attachments import full_receipt
 from execution.core.calls.changes import ChangeAction
 from execution.core.calls.read_back import NOT_SHOWN_YET

@@ -4,8 +4,6 @@ Each call's preview is an erasable document, and the group's approval signs its 
 the same when its turn comes.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace

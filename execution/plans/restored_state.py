@@ -6,8 +6,6 @@ that had no approval yet then asks for it as usual. An approved plan needs a rul
 unnoticed. It cannot continue if a call that the journal lists as finished was reversed.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

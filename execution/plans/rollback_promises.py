@@ -1,7 +1,5 @@
 """Corrects the undo outlook of a call for the plan that it is in, before the approver sees it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Protocol, runtime_checkable

@@ -1,7 +1,5 @@
 """Measures the calls of a plan, so that the engine can tell whether it needs two approvers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any

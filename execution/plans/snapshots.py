@@ -5,8 +5,6 @@ only a later reading tells that apart from someone's edit. A plan takes one snap
 and one when it ends. They are stored as the plan's own saved values, with one digest for each call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

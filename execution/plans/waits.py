@@ -4,8 +4,6 @@ The plan holds no lease and no slot between two checks. Its deadline counts from
 a restart neither shortens nor extends the wait.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import Final

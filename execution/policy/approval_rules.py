@@ -4,8 +4,6 @@ A rule is stored as a signed operator action whose subject is the intent or, for
 can read the reasons returned here, so they name the limit that applies but never its value.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

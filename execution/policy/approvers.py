@@ -11,8 +11,6 @@ Anyone who can write to the database can insert an approval, so the worker check
 An approval that fails a check is voided and requested again.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

@@ -4,8 +4,6 @@ This judges the frozen plan and the receipts, from which the request is built. I
 before the write.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, Final

@@ -3,8 +3,6 @@
 The reason is part of the signature's text so that it goes wherever the signature is copied, as to a plan's calls.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from capabilities import base64url

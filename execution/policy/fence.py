@@ -11,8 +11,6 @@ stopping it would leave a change half made. A freeze, or a revoked key or tenant
 Any other write of a revoked token needs an operator's signed authorization, given after the revocation.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from execution.core.attempt_evidence import landed_receipt

@@ -1,7 +1,5 @@
 """The people whom a process trusts: their keys and limits, and which names stand for the same person."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final

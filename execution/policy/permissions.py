@@ -5,8 +5,6 @@ a write that they asked for, unless all of its systems allow self-approval or th
 verified elsewhere.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final, NamedTuple, assert_never
 

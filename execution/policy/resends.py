@@ -1,7 +1,5 @@
 """Decides whether a repeat only sends a refused change again, so that a rule needs no `--repeats` to approve it."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.calls.footprint import Footprint, previewed_write

@@ -1,7 +1,5 @@
 """Tells the freeze that follows a restore or failover from one that an operator has chosen."""
 
-from __future__ import annotations
-
 from execution.policy.restrictions import COPIED_OR_RESTORED
 from execution.store.access import authority
 from execution.store.connection import Connection

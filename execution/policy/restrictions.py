@@ -5,8 +5,6 @@ them, checks each fence against that memory, and restores rows that disappear. A
 lifting it needs one.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Collection, Iterable, Mapping

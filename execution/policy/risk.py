@@ -3,8 +3,6 @@
 The configuration imports this module, so it must not import the store, which `remit call` does not need.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -4,8 +4,6 @@ The limits are closed: a fact that they do not name must be absent or empty. Oth
 allow every change that another fact describes, including a fact that a later version of the connector adds.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass

@@ -4,8 +4,6 @@ Whole segments are compared and nothing is normalized, because Remit cannot know
 A value that some system could resolve to another place never matches, so a person approves it.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from typing import Final

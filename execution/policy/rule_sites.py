@@ -1,7 +1,5 @@
 """Finds the site of a URL, for an approval rule that keeps calls on one site."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Paths such as `payouts[*].cents`, with which a rule's amount is a sum over the items of a list."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ The rules of releases up to 0.14.0 list none. Remit looks those tables up once a
 journal. That list needs no signature, because it only narrows a rule.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any

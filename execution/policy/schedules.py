@@ -3,8 +3,6 @@
 It replaces only the grant's expiry. Revocations, freezes, the token's scope and policy changes apply as before.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

@@ -4,8 +4,6 @@ Neither a name on the command line nor a database row proves who acted. Each act
 operator's key, stored with its signature, and verified again by the worker that carries it out.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 from typing import Any, Final

@@ -8,8 +8,6 @@ authority of the agent whose change it reverses.
 The signature replaces nothing else. The undo still needs its approval, and a freeze or a revoked tenant holds it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Decides from the signed previews whether a change is too large, or too final, for one approver."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

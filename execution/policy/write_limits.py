@@ -5,8 +5,6 @@ reaches through cascades, and by the `reach` of its list, which has those that t
 on that preview. Without complete facts, the write is refused.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, Final

@@ -8,8 +8,6 @@ fence and then sends. A read returns a lookup result and never raises because of
 has a `probe()` for `remit doctor` (`execution.ports.probes`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -4,8 +4,6 @@ An alert is not a business effect and is not journaled. If one is lost, `remit r
 its cause.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The port for reading stored content by its hash."""
 
-from __future__ import annotations
-
 from typing import Protocol, runtime_checkable
 
 

@@ -1,7 +1,5 @@
 """Keeps the bytes of an email that an earlier release has attempted."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The port for purging the cache in front of a site."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from execution.core.outcomes import LookupResult, Receipt

@@ -1,7 +1,5 @@
 """Read access to the journal, and to what it holds only in encrypted form."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any, Protocol
 

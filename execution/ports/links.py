@@ -1,7 +1,5 @@
 """The port for checking the links in an article."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 

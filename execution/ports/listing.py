@@ -1,7 +1,5 @@
 """The port for listing objects that carry a Remit marker. The audit uses it to find objects without a command."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Protocol, runtime_checkable
 

@@ -1,7 +1,5 @@
 """The ports for time, unique ids and randomness, which the simulation replaces."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 

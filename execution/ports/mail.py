@@ -1,7 +1,5 @@
 """The port for sending email."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The media library of one WordPress site, and an image as it is to be stored there."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The ports for registering published pages with a monitoring system and reporting their status to it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, Protocol, runtime_checkable

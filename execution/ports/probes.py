@@ -15,8 +15,6 @@ including those that passed. It never includes a credential or text from the sys
 `probe_failed`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol, runtime_checkable

@@ -1,7 +1,5 @@
 """The port for recording publications and withdrawals in the operator's own database."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Protocol
 

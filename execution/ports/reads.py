@@ -1,7 +1,5 @@
 """Read operations: how an intent lets agents fetch data from its system without holding a credential."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The port for archiving each version of an article on its own Git branch."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from typing import Final, Protocol

@@ -1,7 +1,5 @@
 """The port for provisioning: reads customer applications, and writes service records and entitlements."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Protocol
 

@@ -4,8 +4,6 @@ The text is scanned and not parsed, because it can be a part of a document. The 
 reads, which keeps the time linear.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds and masks the secrets inside a text, without knowing them."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Decodes the binary values that databases print as text, and reads the strings of a pickle without loading it."""
 
-from __future__ import annotations
-
 import base64
 import io
 import pickletools

@@ -1,7 +1,5 @@
 """Judges one field of an API's object, of which no other values are known."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.secrets.names import Naming, has_secret_stem, is_secret_name, naming_of, words

@@ -3,8 +3,6 @@
 Each repetition is bounded or possessive, and each pattern starts at a boundary, which keeps the time linear.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import zlib

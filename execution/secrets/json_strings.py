@@ -1,7 +1,5 @@
 """Lists the strings of a JSON text with the names that they belong to. The text may be cut off at its end."""
 
-from __future__ import annotations
-
 import json
 import re
 from bisect import bisect_left

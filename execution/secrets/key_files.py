@@ -4,8 +4,6 @@ The text can be JSON, also nested in JSON strings. A mask replaces only characte
 Repetitions of characters are bounded or possessive, which keeps the time linear.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterator

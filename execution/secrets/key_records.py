@@ -7,8 +7,6 @@ The diff of a changed key lacks the other fields. So random bytes in padded base
 a key and their record does not suggest that they are public.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The one list of words that name secrets, and what the name of a setting, a column or a table suggests."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from enum import Enum, auto

@@ -4,8 +4,6 @@ Such an object is either a map, whose keys are arbitrary and whose values are se
 is the secret and the others describe it. A plural name suggests a map.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from enum import Enum, auto

@@ -4,8 +4,6 @@ Applications invent names for secrets all the time, but store other random value
 of those purposes decide, and a random value that none of them explains counts as a secret.
 """
 
-from __future__ import annotations
-
 import re
 from enum import Enum, auto
 from functools import lru_cache

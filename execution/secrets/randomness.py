@@ -4,8 +4,6 @@ Entropy cannot do that for texts of this length. Random text instead changes oft
 letters, and little of it can be pronounced.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from typing import Final

@@ -1,7 +1,5 @@
 """Combines the ways to find secrets in a text."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Judges whether a column or a setting holds secrets, from its name and a sample of its values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Judges the values that neither a secret's name nor a known format gives away, by their form and their place."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from typing import Final

@@ -4,8 +4,6 @@ A text is either data, such as a setting or a column's value, or it may be prose
 `token = read_token()` and `password: ask Ann` are common, so a value needs more than its name.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Lists the values that are nested under a secret's name in YAML. The text is scanned, as it can be a part."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

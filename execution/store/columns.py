@@ -1,7 +1,5 @@
 """Column constructors for `execution.store.schema`: text, integers, and times in Unix milliseconds."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sqlalchemy import BigInteger, Column, ColumnElement, Connection, Index, Integer, Text, event, literal_column, text

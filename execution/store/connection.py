@@ -1,7 +1,5 @@
 """Re-exports the connection type, so that callers can annotate it without importing SQLAlchemy."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sqlalchemy import Connection

@@ -7,8 +7,6 @@ transactions have ever changed it at the same moment. Commands are never deleted
 
 # ruff: noqa: S608 (only constants are interpolated)
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final

@@ -9,8 +9,6 @@
 * `ArtifactTooLarge`, `NameTaken`: the content or its name was rejected.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import ClassVar
 

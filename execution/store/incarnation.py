@@ -18,8 +18,6 @@ The row is written first and the side file under the same write lock, so a crash
 Expiry is judged by the later of now and the high-water mark, so setting the clock back revives nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

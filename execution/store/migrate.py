@@ -3,8 +3,6 @@
 All migrations run in one transaction, so a failure changes nothing. To downgrade, restore a backup.
 """
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Final

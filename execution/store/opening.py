@@ -4,8 +4,6 @@ The table `alembic_version` holds the schema version. A new database is created 
 transaction; a test checks that the migrations produce the same schema. An older database needs `remit migrate`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final

@@ -4,8 +4,6 @@ A note commits together with the change, so neither a crash nor the order of com
 updates its root's version, and the triggers only insert, so a command never waits for a sender's lock.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sqlalchemy import Connection, Table

@@ -4,8 +4,6 @@ On PostgreSQL they are rows. On SQLite all processes are on one host, and the bu
 that is never flushed, so that counting a call costs no durable commit. A lost bucket starts full.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -7,8 +7,6 @@ triggers they cost no round trip, and no code that writes the journal can forget
 
 # ruff: noqa: S608 (only constants are interpolated)
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sqlalchemy import Connection, Table

@@ -8,8 +8,6 @@ Times are Unix milliseconds, enums are stored by name, and JSON is text. A table
 in field order, which `rows` asserts.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy import (

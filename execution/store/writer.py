@@ -5,8 +5,6 @@ the orchestrator. `read` uses separate connections, for status and tools. Each r
 random values come from the caller.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from typing import Any

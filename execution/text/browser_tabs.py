@@ -1,7 +1,5 @@
 """Finds the URL of the current tab in the list that Playwright's MCP server prints."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Gives DNS records that mean the same one spelling, so that a provider's own spelling is no difference."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Recognizes a string that holds text in base64, or a JSON document on one line."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

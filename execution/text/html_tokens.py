@@ -4,8 +4,6 @@ The input comes from agents, so tokenizing must take linear time and never fail.
 guarantees neither: it rescans the remaining text for each unclosed tag. Here an unclosed construct runs to the end.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator

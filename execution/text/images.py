@@ -3,8 +3,6 @@
 Four formats are accepted, identified by signature. SVG is not, because it can contain scripts.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Callable, Mapping

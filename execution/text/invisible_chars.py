@@ -6,8 +6,6 @@ breaks, tabs, joiners inside emoji and in scripts that use them, the selector af
 Scotland and Wales.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from dataclasses import dataclass

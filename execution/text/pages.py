@@ -1,7 +1,5 @@
 """Splits a long result into pages of the same shape, so that text stays text and is not escaped a second time."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from typing import Any, Final

@@ -5,8 +5,6 @@ the text, in which a user's words could look like a step's name or a time. An f-
 plain text, which a page shows as it is, so combine phrases with `phrase` and `join_phrases`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from string import Formatter

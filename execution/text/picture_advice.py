@@ -1,7 +1,5 @@
 """How an agent hands over a picture that does not fit in a tool call."""
 
-from __future__ import annotations
-
 from typing import Final
 
 UPLOAD_PATH: Final = "/uploads"

@@ -1,7 +1,5 @@
 """Finds out whether a picture's metadata says where it was taken. The pixels are not decoded."""
 
-from __future__ import annotations
-
 import re
 import struct
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds and replaces the sources of the pictures in HTML. A text that merely quotes a source is left alone."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from html import escape

@@ -1,7 +1,5 @@
 """Decides how text and numbers are written into CSV, so that a spreadsheet neither evaluates nor changes them."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from itertools import dropwhile

@@ -5,8 +5,6 @@ A time needs a UTC offset, a zone or both, as in RFC 9557: `2027-03-28T09:00:00+
 time skipped by a clock change, a repeated time without an offset, and an offset that contradicts the zone are errors.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Fits names on one line, for titles and for the warning about arguments that a title leaves out."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Sequence

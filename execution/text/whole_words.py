@@ -1,7 +1,5 @@
 """Finds whole words in a text, also in scripts that put no spaces between them."""
 
-from __future__ import annotations
-
 import unicodedata
 
 

@@ -1,7 +1,5 @@
 """A step's attempts as people are shown them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from execution.core.attempt_evidence import REBASED, RULED_PRESENT

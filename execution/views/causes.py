@@ -1,7 +1,5 @@
 """The likely cause of each HTTP transport error code and how to fix it, for `remit doctor` and `remit why`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

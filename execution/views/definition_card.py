@@ -4,8 +4,6 @@ Every line is derived from the definition. `execution.core.definition` rejects i
 empty.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final

@@ -3,8 +3,6 @@
 A stored state cannot tell: FAILED is also stored for a write that may have landed, and SUCCESS for half a plan.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final, NamedTuple

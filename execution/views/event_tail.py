@@ -5,8 +5,6 @@ therefore rereads skipped positions until they appear or time out (a rollback le
 this cannot happen, because its commits are serialized by the root's version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The manual tasks that remain after a saga ends, selected from its definition by how it ended."""
 
-from __future__ import annotations
-
 from execution.core.command import SagaState
 from execution.core.definition import SagaDefinition
 from execution.core.follow_up import FollowUp, SagaEnding

@@ -1,7 +1,5 @@
 """The `say_to_user` and `next_action` of a status. No sentence implies an unproven effect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final

@@ -1,7 +1,5 @@
 """The state of a command's nested sagas, derived from their steps."""
 
-from __future__ import annotations
-
 from execution.core import nested
 from execution.core.command import SagaState
 from execution.core.saga_outcome import StepOutcome, step_outcome

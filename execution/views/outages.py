@@ -1,7 +1,5 @@
 """Describes the outage that a command is waiting for, for its status and for alerts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The parts of a status that depend on the kind of object. `articles` overrides them for publishing."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from functools import cached_property

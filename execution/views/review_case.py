@@ -4,8 +4,6 @@ A case lists the object and its key; the expected, approved, recorded and observ
 result; the attempts and compensations; what can safely be retried; and the effect of each verdict.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The results of a command's checks, for its review."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Carries the verdicts of a review's lookups from the worker that made them to the console, as JSON."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds who signed the rules that approved a command."""
 
-from __future__ import annotations
-
 import json
 
 from execution.core.command import Approval

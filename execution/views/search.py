@@ -1,7 +1,5 @@
 """Finds commands by text and by the state that their status shows, one page at a time."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

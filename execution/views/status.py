@@ -4,8 +4,6 @@
 requires a verified pivot. `done` requires a terminal saga with no open review.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Titles for commands whose own arguments may be only IDs, such as the step that publishes a saved draft."""
 
-from __future__ import annotations
-
 from execution.core.calls.attachments import full_receipt
 from execution.core.command import SagaState, parse_receipt
 from execution.core.follow_up import step_link_of

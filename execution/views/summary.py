@@ -1,7 +1,5 @@
 """Reduces a saga's rows to one state and lists of steps. Unknown outcomes take precedence, then blockers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final

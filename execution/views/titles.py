@@ -1,7 +1,5 @@
 """The short title by which people and agents know a command."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Explains what a command is waiting for, who can end the wait, and when it began."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

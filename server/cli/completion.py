@@ -1,7 +1,5 @@
 """`remit completion`: shell completion for commands and options."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 import typer

@@ -1,7 +1,5 @@
 """The option --confine, and the question about the agent's shell, of the commands that add Remit to an MCP client."""
 
-from __future__ import annotations
-
 import sys
 import textwrap
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Converts the errors that commands raise into messages and exit codes."""
 
-from __future__ import annotations
-
 import errno
 import json
 

@@ -3,8 +3,6 @@
 Capitalized words in the examples are placeholders: COMMAND is an ID from `remit ls`, REVIEW from `remit review ls`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, ClassVar, Final
 

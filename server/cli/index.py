@@ -1,7 +1,5 @@
 """The index of top-level commands, which lets `remit` list them all and import only the one that runs."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 

@@ -1,7 +1,5 @@
 """Entry point of `remit`: loads the requested command, runs it and reports errors."""
 
-from __future__ import annotations
-
 import gc
 import re
 import sys

@@ -4,8 +4,6 @@ A home serves pipelines through bots, chats through MCP clients, or both. Until 
 meant for either, so both ways are shown. The lines are printed unwrapped, so that their commands can be copied.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING
 

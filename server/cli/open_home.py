@@ -1,7 +1,5 @@
 """Keeps a home open between the lookup of a short name and the command that uses it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any

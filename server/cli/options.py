@@ -1,7 +1,5 @@
 """Options and helpers shared by the CLI commands."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -4,8 +4,6 @@ Untrusted text is printed with hidden characters made visible and is never inter
 Results go to stdout and errors to stderr. With `--json`, errors also go to stdout, so programs read one stream.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

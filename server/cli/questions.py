@@ -1,7 +1,5 @@
 """Asks the operator for a yes or a no."""
 
-from __future__ import annotations
-
 import sys
 
 

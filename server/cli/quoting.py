@@ -1,7 +1,5 @@
 """Shows text in a terminal that Remit did not write."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

@@ -3,8 +3,6 @@
 The parser keeps the last value, so `remit undo --agent a --agent b` would silently leave out agent a.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from typer.core import TyperOption

@@ -3,8 +3,6 @@
 Names are resolved before the command runs, so what it signs, records and prints is always the full ID.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """`remit version`, in a module of its own so that it starts quickly."""
 
-from __future__ import annotations
-
 from importlib import metadata
 
 import typer

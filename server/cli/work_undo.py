@@ -1,7 +1,5 @@
 """Shows the undo of an agent's work in a terminal: what stays, the risks, the totals and the diffs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from itertools import groupby

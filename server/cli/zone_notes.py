@@ -3,8 +3,6 @@
 The note goes to stderr, also with --json or --csv. An invalid value is left to the command, which refuses it.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import datetime, timedelta

@@ -3,8 +3,6 @@
 The file lets an edit name its author without an open journal. Without it, the change is recorded without an author.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator, Mapping

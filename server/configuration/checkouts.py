@@ -1,7 +1,5 @@
 """Finds the Git work tree that a path is in."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

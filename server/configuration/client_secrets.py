@@ -1,7 +1,5 @@
 """The client secrets of bots. They are random and long, so a fast hash protects them as well as a slow one."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from datetime import datetime

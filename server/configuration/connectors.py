@@ -1,7 +1,5 @@
 """Derives the listener and token settings that `[team]` and `[connectors]` imply."""
 
-from __future__ import annotations
-
 from urllib.parse import urlsplit
 
 from server.configuration.listeners import HttpSection, TokenEndpointSection

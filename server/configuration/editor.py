@@ -1,7 +1,5 @@
 """Edits remit.toml and keeps its comments. The result is UTF-8, however the file was saved."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Takes all roles from the people whose `until` has passed. `load_config` does this for every process."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from server.configuration.settings import Settings

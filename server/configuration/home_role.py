@@ -1,7 +1,5 @@
 """The role that a home was exported for, so that diagnostics do not report other roles' files as missing."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Says where it matters who invited a person. `server.operations.people.second_administrator` explains why it does."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from server.configuration.settings import OperatorSection, Settings

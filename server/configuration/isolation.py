@@ -1,7 +1,5 @@
 """The files that mark an isolated home, and the folder from which it was moved."""
 
-from __future__ import annotations
-
 import shlex
 from contextlib import suppress
 from pathlib import Path

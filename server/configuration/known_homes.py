@@ -1,7 +1,5 @@
 """Remembers the homes that this user has created or started, so that the only one can be found from any folder."""
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import os

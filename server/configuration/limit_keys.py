@@ -1,7 +1,5 @@
 """The keys that limit what a person's or a group's agents may change, and that end the access."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Annotated, Any, Final

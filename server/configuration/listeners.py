@@ -1,7 +1,5 @@
 """Settings of Remit's HTTP listeners: their addresses and the host names they accept."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 from urllib.parse import quote, urlsplit
 

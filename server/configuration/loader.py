@@ -4,8 +4,6 @@ Secrets are read from `*_file` or `*_env` only when needed, so a gateway can run
 the file, the key and the fix.
 """
 
-from __future__ import annotations
-
 import difflib
 import json
 import os

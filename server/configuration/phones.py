@@ -1,7 +1,5 @@
 """Ties the notification list of a phone to its owner, so that it gets only what she may see."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Computes the minimum risk class and approvals that the configuration requires, whatever a token asks for."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Final
 

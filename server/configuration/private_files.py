@@ -1,7 +1,5 @@
 """Error messages for unusable key, token and secret files."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from pathlib import Path

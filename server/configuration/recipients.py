@@ -1,7 +1,5 @@
 """Parses the public keys that backups are encrypted to."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

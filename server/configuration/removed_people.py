@@ -4,8 +4,6 @@ A remit.toml can be older than the journal: it was restored from a copy, or its 
 cannot read the journal, so `server.jobs.removal_watch` stores here what this process has last read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -4,8 +4,6 @@ While it exists, the home opens only for commands that inspect it or take access
 home copied, and otherwise holds what `remit restore` learned from the replaced home.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@ rules on reviews. `audit` compares the journal with the external systems. `use` 
 agents, within the limits in `server.operations.access.own_agents`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from enum import StrEnum
 from types import MappingProxyType

@@ -5,8 +5,6 @@ pointed at a real system, Remit would resend a write that can still land, and cr
 replaced by the defaults when the configuration is loaded, and `remit doctor` lists the lines to delete.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 from urllib.parse import urlsplit
 

@@ -4,8 +4,6 @@ The usual name of a file proves nothing: `[github]` and a wrapped server named g
 `secrets/github.token`. So every value of the configuration counts as a possible reference, whatever its key is called.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

@@ -5,8 +5,6 @@ failure or a refused login. Readers get the last value at once. Until there is o
 loop, which gets `ScriptPending` instead. Nothing that a script prints reaches a message or a log.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import logging

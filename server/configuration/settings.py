@@ -3,8 +3,6 @@
 The configuration reference is generated from the docstrings of these classes and their attributes.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

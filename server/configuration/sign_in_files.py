@@ -1,7 +1,5 @@
 """Lists the servers that this computer has joined, without loading an HTTP client."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Recognizes the folder of one revision of a snap. An update copies it, and later deletes the original."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """The `[sso]` section, and the link between a person and their account."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import Final, Self
 

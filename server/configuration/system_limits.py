@@ -1,7 +1,5 @@
 """Lists the systems of a home, and converts their names to the `intents` and `sites` that limit an operator."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from _remit.error_codes import ErrorCode

@@ -1,7 +1,5 @@
 """The `[team]` section, which makes a server shared."""
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """Compares the modes of a wrapped server's tools, to find those that need less approval than before. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Stores the limits that `remit up` puts on each agent's tokens, so that a later start needs no options."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path

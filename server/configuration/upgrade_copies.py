@@ -1,7 +1,5 @@
 """Where an upgrade keeps its copy of the journal, which no erasure reaches and nothing expires."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -4,8 +4,6 @@ Only rules that concern every process are here. The format of a secret, for exam
 built.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Parses the freeze windows in `remit.toml`: one-off, weekly or daily, in a named time zone."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The Access page, where an operator renews an agent's access."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections import OrderedDict

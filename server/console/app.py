@@ -4,8 +4,6 @@ Reading requires a session. A change also requires a same-origin request, the se
 signature on the action. Without a session every page gives the same response, so nobody can probe for IDs.
 """
 
-from __future__ import annotations
-
 import hmac
 import logging
 from collections.abc import Awaitable, Callable, Mapping

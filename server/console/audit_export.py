@@ -1,7 +1,5 @@
 """The History page's download of who read, proposed, approved and changed what."""
 
-from __future__ import annotations
-
 from starlette.responses import Response
 
 from server.console.history import QUERY_CHARS_MAX

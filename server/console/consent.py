@@ -3,8 +3,6 @@
 On a shared server, people connect their own agents on fixed terms, and choose only among their systems.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter, OrderedDict

@@ -1,7 +1,5 @@
 """What a finished command's page says about the values that Remit still holds, and the action that erases them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The page and the download of a file that an agent has exported."""
 
-from __future__ import annotations
-
 import logging
 
 from starlette.responses import Response

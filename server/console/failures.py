@@ -1,7 +1,5 @@
 """Turns an error that no handler expects into a page with a reference to the log."""
 
-from __future__ import annotations
-
 import logging
 
 from starlette.requests import ClientDisconnect

@@ -3,8 +3,6 @@
 As for a picture, the browser first gets the action to sign, and then sends the file with the signature.
 """
 
-from __future__ import annotations
-
 import json
 
 from starlette.responses import Response

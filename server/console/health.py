@@ -1,7 +1,5 @@
 """The health of each connected system, as far as workers have recorded it. The console cannot contact the systems."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache, partial

@@ -1,7 +1,5 @@
 """The History page: one row for each job, grouped by the day of its write, and the changes to a searched object."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The inbox: one row for each proposal, review or problem that the operator can act on."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from collections.abc import Mapping, Sequence

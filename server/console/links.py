@@ -4,8 +4,6 @@ An article links to its steps, and a call to its plan, whatever systems those ch
 judged by the rules of its route, so that no template needs to know who may open what.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The inbox's notices about changes that let agents act with fewer approvals."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """The inbox's notices: what a person should know, but need not decide. The inbox folds them into one line."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from functools import partial

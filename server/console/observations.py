@@ -1,7 +1,5 @@
 """Lays out what the read of a pair saw change, for the page of a command."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Decides which buttons and choices a person gets. A page offers nothing that would be refused."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

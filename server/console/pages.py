@@ -1,7 +1,5 @@
 """Page handlers. They read the journal and never contact external systems."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

@@ -4,8 +4,6 @@ The browser first sends the file's name and hash and gets the action to sign. It
 signature, so nothing is stored or held in memory for an unsigned request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from pathlib import PurePosixPath

@@ -1,7 +1,5 @@
 """Rejects a selection of proposals with one touch. Each rejection is its own signed action."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import replace

@@ -3,8 +3,6 @@
 All template output is escaped and has its hidden characters made visible. The `shown` filter also highlights them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path

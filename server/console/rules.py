@@ -3,8 +3,6 @@
 A form prepares the unsigned rule or revocation. Its confirmation page has the exact text, which the browser signs.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Approving for a later time. The statement includes that time, so it is signed in a second step."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from starlette.responses import Response

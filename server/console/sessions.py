@@ -4,8 +4,6 @@ A session is tied to an operator and a key or passkey. It ends after 15 idle min
 that operator or credential is removed from the configuration.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

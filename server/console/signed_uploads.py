@@ -1,7 +1,5 @@
 """Receives a file whose hash a person has signed. Nothing is held in memory for an unsigned request."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from dataclasses import replace

@@ -6,8 +6,6 @@ the operator first types a short code. For a rejection, the browser signs the co
 the proposal.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The Systems page: each wrapped server with its tools, the other systems, and the workers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

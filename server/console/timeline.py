@@ -1,7 +1,5 @@
 """Arranges a command's steps, attempts, waits and events as a timeline."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field

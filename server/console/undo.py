@@ -1,7 +1,5 @@
 """The Undo button. It signs the request for an undo, which then needs an approval like any other change."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Keeps people who may see only some commands away from the others."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """What an article's page says about taking the article down: the button, who has it, or what is in the way."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 

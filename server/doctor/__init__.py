@@ -5,8 +5,6 @@ repair nothing, leave no files and show no secrets. A check is skipped if someth
 broken.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

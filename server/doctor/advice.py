@@ -1,7 +1,5 @@
 """Tells standing advice from findings that need action. Warnings that every home has would hide the real ones."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Final

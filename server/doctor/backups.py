@@ -1,7 +1,5 @@
 """Checks that a home has a recent backup, and that a restored one can start."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the ways in which an agent could reach a system, or approve a proposal, without Remit's controls."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Checks that checkpoints are written, and that they cannot be altered together with the journal."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from pathlib import Path

@@ -4,8 +4,6 @@ A starting worker records the wall clock and the boot clock in `clock.json`. Unt
 the two shows how far the wall clock has jumped.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from dataclasses import asdict, dataclass

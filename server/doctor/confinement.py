@@ -3,8 +3,6 @@
 A client's flags can switch all of it off, and they cannot be seen from here. No finding therefore says "protected".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 

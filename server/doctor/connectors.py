@@ -1,7 +1,5 @@
 """Runs each connector's own check of its system."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

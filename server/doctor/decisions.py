@@ -1,7 +1,5 @@
 """Checks that each open decision matches what an operator signed."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

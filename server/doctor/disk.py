@@ -1,7 +1,5 @@
 """Checks that the home's disk is local, has free space and honours fsync."""
 
-from __future__ import annotations
-
 import errno
 import statistics
 import tempfile

@@ -1,7 +1,5 @@
 """Checks the owners and permissions of the journal, configuration, keys, tokens and secrets."""
 
-from __future__ import annotations
-
 import os
 import platform
 import shlex

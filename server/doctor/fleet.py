@@ -1,7 +1,5 @@
 """Checks that the running workers agree on their configuration, and that the bus is reachable."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 import anyio

@@ -1,7 +1,5 @@
 """Checks that each custom intent loads and that its settings are valid. Its external systems are not contacted."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Checks that every accepted token is in the issuer's log. A missing one suggests a stolen key."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Checks a computer that has joined a shared server and has no home."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Checks the journal's file, durability settings and backlog."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from pathlib import Path

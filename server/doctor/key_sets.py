@@ -3,8 +3,6 @@
 A swapped key set is detected, even if it was swapped back, from the digest journaled with each accepted proposal.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Checks the issuer, client and operator keys, and the token files."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from pathlib import Path

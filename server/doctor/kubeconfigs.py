@@ -1,7 +1,5 @@
 """Finds kubeconfig contexts with which an agent in this account could reach a cluster without Remit."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final

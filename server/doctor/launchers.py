@@ -1,7 +1,5 @@
 """Checks what starts Remit: the clients' entries and the service. Both name its program by an absolute path."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

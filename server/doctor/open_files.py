@@ -1,7 +1,5 @@
 """Finds the processes that have the journal open. It needs /proc, and sees only what this user may see."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass

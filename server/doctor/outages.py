@@ -1,7 +1,5 @@
 """Reports the conditions of the systems, as the inbox and the agents see them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Checks that Remit's packages are not shadowed by others of the same name or writable by other users."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Checks the server of a PostgreSQL journal: durability, replication and capacity."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The result of `remit doctor`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Names what the approval rules in force can do for good."""
 
-from __future__ import annotations
-
 from execution.ports import Severity, Symptom
 from server.operations.rules.rules import active_rule_risks
 from server.operations.rules.tool_risks import describe_tool_risks

@@ -1,7 +1,5 @@
 """Checks the single sign-on provider, its groups and the linked people."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from adapters.openid import ProviderError

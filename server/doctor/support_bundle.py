@@ -4,8 +4,6 @@ Only selected data is included. Credentials appear as references, and proposal c
 text is also filtered for tokens and configured secrets, in case one was pasted into a reason or a URL.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Probes each adapter found in `Ports`, and reports its lookup guarantees and timing bounds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Final

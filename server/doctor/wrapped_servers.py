@@ -1,7 +1,5 @@
 """Checks a wrapped server's file for a missing profile or pairs, and for reads that return credentials or switch it."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterator, Mapping
 from pathlib import Path

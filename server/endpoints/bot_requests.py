@@ -1,7 +1,5 @@
 """What the HTTP gateway does differently for bots. It follows remit.toml, so that a new bot needs no restart."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

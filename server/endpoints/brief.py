@@ -5,8 +5,6 @@ then have no output schema, and a result with a tool's content has no structured
 instead of that content.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final

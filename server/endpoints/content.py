@@ -1,7 +1,5 @@
 """Turns a wrapped tool's images and other non-text content back into MCP content blocks."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Ends a read whose HTTP client has gone. That is how protocol version 2026-07-28 and `remit connect` cancel a call."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from typing import Any

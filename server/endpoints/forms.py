@@ -1,7 +1,5 @@
 """Parses form bodies, with limits on size and time. Repeated fields are rejected."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from typing import Final

@@ -4,8 +4,6 @@ Host and Origin are checked on every path to prevent DNS rebinding. A refusal is
 same form as a tool error. It never echoes the request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -3,8 +3,6 @@
 The application (`mcp_http`) limits the request body. TLS is left to a reverse proxy.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -5,8 +5,6 @@ the handshake that the client fell back to, and would refuse the second. So the 
 and the probe gets no response, which Codex would mistake for that of its handshake.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Any

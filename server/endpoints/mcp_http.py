@@ -8,8 +8,6 @@ OAuth metadata (RFC 9728) is published only if a token endpoint is configured, b
 Authorization header once they find it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Generator, Mapping
 from contextlib import asynccontextmanager, contextmanager

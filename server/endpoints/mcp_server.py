@@ -5,8 +5,6 @@ batches, duplicate members, NaN, huge numbers and lone surrogates are rejected. 
 client gets a fixed message.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import re

@@ -5,8 +5,6 @@ it. An invalid line gets an error response, and a line over 32 MiB closes the co
 waits briefly for proposals that are being accepted and then exits.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

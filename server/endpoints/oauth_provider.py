@@ -10,8 +10,6 @@ A laptop can lose a response and then sleep for days. For a person's own agent, 
 stays valid until its successor is used.
 """
 
-from __future__ import annotations
-
 import hmac
 import logging
 from contextlib import suppress

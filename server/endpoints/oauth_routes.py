@@ -1,7 +1,5 @@
 """The issuer's endpoints for the authorization-code flow: Remit's request limits in front of the MCP SDK's handlers."""
 
-from __future__ import annotations
-
 import base64
 import json
 import logging

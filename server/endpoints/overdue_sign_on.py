@@ -1,7 +1,5 @@
 """Tells a provider's outage from the end of a person's access, so that clients keep their refresh tokens."""
 
-from __future__ import annotations
-
 from execution.core.principals import PERSON
 from execution.store.access import authority
 from server.exits import CommandFailed

@@ -5,8 +5,6 @@ secret and does not open the journal. It accepts any Host header, because proxie
 instead. Each role still checks the Origin header and authenticates the request.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import AsyncIterator, Iterable
 from contextlib import aclosing

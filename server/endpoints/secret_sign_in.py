@@ -1,7 +1,5 @@
 """Authenticates a bot by its client ID and secret (RFC 6749 §2.3.1), in the forms that OAuth clients send."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping
 from urllib.parse import unquote

@@ -4,8 +4,6 @@ A task is only another view of a command and has the command's ID. Nothing is st
 processes. The client can neither approve nor cancel the command through it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, Literal

@@ -8,8 +8,6 @@ application serves their endpoints from `oauth_routes`.
 Errors follow RFC 6749 §5.2, with a stable code as the description, and never echo the request.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace

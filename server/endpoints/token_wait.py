@@ -1,7 +1,5 @@
 """Bridges the seconds after a computer wakes up, in which its token has expired and is about to be replaced."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Awaitable, Callable

@@ -3,8 +3,6 @@
 The file is only stored in the journal. It reaches a system with a proposal that names it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from contextlib import AbstractAsyncContextManager

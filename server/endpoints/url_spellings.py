@@ -4,8 +4,6 @@ A client compares the URL in the metadata with the one that it connected to, and
 `localhost` and `127.0.0.1` are the same listener, so both are accepted. The audience in a token has only one spelling.
 """
 
-from __future__ import annotations
-
 from urllib.parse import urlsplit
 
 from server.configuration.listeners import HttpSection

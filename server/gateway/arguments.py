@@ -5,8 +5,6 @@ refused. Validation runs before the caller is authorized, so errors name the arg
 are flat (no references, no unions), because some hosts support neither.
 """
 
-from __future__ import annotations
-
 import difflib
 import json
 import re

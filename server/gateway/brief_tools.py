@@ -3,8 +3,6 @@
 They leave out options and explanations that a model seldom needs. The tools still accept every option.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final

@@ -3,8 +3,6 @@
 A `Caller` verifies the token again on every call. The gateway receives its claims, never its text.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The two are validated separately, so the author's aliases and validators never apply to Remit's options.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from typing import Any, Final

@@ -4,8 +4,6 @@ Everything is filtered by the token. Titles and proposed arguments go only to th
 agent's text cannot become another's instructions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final

@@ -4,8 +4,6 @@ Codes come from argument validation, credentials and scopes (`capabilities.error
 transport (`server.endpoints`) and admission (`execution.proposal.IntakeRefused`). Unvalidated input is never echoed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from types import MappingProxyType

@@ -8,8 +8,6 @@ These checks decide only whether an agent may propose. The write can follow days
 identifiers and permissions as its grant (`proposer_of`), and `execution.policy.fence` has them checked again then.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence

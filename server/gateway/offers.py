@@ -1,7 +1,5 @@
 """What a gateway offers to agents: one `propose_*` tool per intent, the status tool, and the server instructions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial

@@ -4,8 +4,6 @@ A preview runs the admission checks, writes nothing and contacts no external sys
 its frozen parameters and the definition version that it runs on.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

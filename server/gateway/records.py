@@ -1,7 +1,5 @@
 """The gateway's access to the store: revocations, refusal records, token uses and stored content."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ Equivalent calls produce equal proposals: content is identified by its hash, whe
 that do not affect the result (`wait_seconds`, `preview`) are left out.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

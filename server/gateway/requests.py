@@ -1,7 +1,5 @@
 """The three things that a `propose_*` tool can ask for, once its arguments are valid: one call, a plan or an undo."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ the article only if its author asks for it with `for_edit`.
 Problems and warnings quote only the value at fault, and are limited in number and length.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import asdict

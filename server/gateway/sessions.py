@@ -1,7 +1,5 @@
 """The session that a call belongs to. `execution.core.stale_reads.sessions` explains what depends on it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

@@ -6,8 +6,6 @@ Each call is first scanned for leaked tokens. Admission runs in its own task, so
 Waiting for the result afterwards can be cancelled at any time without effect.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

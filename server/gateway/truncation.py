@@ -5,8 +5,6 @@ the next action always stay. So do problems, their fix and warnings, which `resu
 sentences that report a failure.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any, Final

@@ -3,8 +3,6 @@
 A server's values are nested under `arguments`, so that they cannot clash with Remit's options and are not normalized.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds the sign-ins that an enabled intent or wrapped server needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from adapters.upstream.sign_ins import StoredSignIn

@@ -1,7 +1,5 @@
 """Checks `[site.SITE.steps.NAME]` against the intents that the home enables."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Collection, Mapping
 from typing import Any, Final

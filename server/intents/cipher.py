@@ -1,7 +1,5 @@
 """Encrypts saved values with AES-GCM, under a key derived from the one that an installation's workers share."""
 
-from __future__ import annotations
-
 import base64
 import hmac
 import logging

@@ -1,7 +1,5 @@
 """Recognizes a deletion by the name of its tool, method or action."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Loads the intents that remit.toml enables. They are trusted code, so an installed package alone enables nothing."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Keeps the steps of articles from notifying a person whose limits could hide the article from her."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Connects the bundled order intent to the HTTP shop that `[intent.order]` names."""
 
-from __future__ import annotations
-
 from pydantic import field_validator
 
 from adapters.shop import MAX_RUN_S, HttpShop

@@ -1,7 +1,5 @@
 """Validates `[intent.NAME.PLACE]` with the intent's settings model. Secrets stay unread until a worker uses them."""
 
-from __future__ import annotations
-
 import asyncio
 import difflib
 from collections.abc import Collection, Iterator, Mapping

@@ -3,8 +3,6 @@
 A gateway without a worker never imports it. Each adapter is imported only if the home configures it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass

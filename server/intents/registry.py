@@ -1,7 +1,5 @@
 """Builds the catalog of intents, and their policy, from the configuration."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

@@ -8,8 +8,6 @@ A request that is already prepared stays with the adapter that prepared it, so n
 While a secret's script has no value yet, the adapter's attributes can be read, but its calls wait or are refused.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import logging

@@ -3,8 +3,6 @@
 A script that hangs or fails holds up only the calls of the system that needs it.
 """
 
-from __future__ import annotations
-
 import base64
 from dataclasses import fields
 from typing import Final

@@ -4,8 +4,6 @@ A declaration decides which programs run and where credentials go, so the databa
 an HMAC under a key that workers keep on disk. Gateways have no key and need only the current version.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import re

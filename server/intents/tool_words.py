@@ -1,7 +1,5 @@
 """Reads the words in the names of a tool and its arguments, by which setup and approval rules judge the tool."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import Final

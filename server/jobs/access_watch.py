@@ -1,7 +1,5 @@
 """Records every change of the access that remit.toml gives, however it was made, and notifies the other approvers."""
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Iterator, Mapping

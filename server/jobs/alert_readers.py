@@ -4,8 +4,6 @@ A plain `Alert` reaches only those who see everything, so a new kind of alert re
 divided. The part is built for each delivery, so that a retry follows the limits that apply then.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, fields, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Runs the audit, on demand or periodically in a worker, and sends an alert about new findings."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import logging

@@ -4,8 +4,6 @@ A bot's agent is named OWNER.bot.NAME, which makes it the owner's and differs fr
 Its scope and end date are in its signed decision. The home keeps only its public key or its secret's hash.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from dataclasses import dataclass

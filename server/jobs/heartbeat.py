@@ -5,8 +5,6 @@ the wall clock must therefore not be trusted: a worker reports no more time than
 two clocks last agreed. A jump that lasts for an hour is accepted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Final

@@ -1,7 +1,5 @@
 """Keeps the timers of an idle installation cheap."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

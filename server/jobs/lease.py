@@ -1,7 +1,5 @@
 """Elects one host for a job on a PostgreSQL journal. On SQLite there is one host, and file locks are enough."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Notices when the wrapped servers' files become less strict, and alerts operators to every such change."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Posts one outcome event to the webhook that remit.toml gives an agent."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from contextlib import suppress

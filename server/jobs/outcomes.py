@@ -1,7 +1,5 @@
 """The worker's job that sends outcome events. It follows `[webhook.NAME]` in remit.toml without a restart."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from contextlib import suppress

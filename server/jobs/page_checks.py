@@ -5,8 +5,6 @@ Healthchecks if it is configured, and changes go to the `[alerts]` lists. The po
 the journal database, so that any worker can do the next run and a restart repeats no alert.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Mapping

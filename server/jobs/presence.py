@@ -1,7 +1,5 @@
 """Keeps a worker in the list of workers, and its intent versions in step with theirs."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """Brings the journal's removals to this process's settings (`server.configuration.removed_people`)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -4,8 +4,6 @@ A clock that was ahead leaves a start time in the future. It is treated as long 
 stop until that time.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Runs the daily check of approved schedules on one of the workers."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import Final

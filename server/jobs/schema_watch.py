@@ -1,7 +1,5 @@
 """Lets connectors follow changes of their systems, and records what agents gained and what needs a person."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Mapping

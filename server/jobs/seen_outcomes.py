@@ -3,8 +3,6 @@
 Each is an empty file in the home. A worker that cannot see the file sends its alert, which is the safe mistake.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import Final

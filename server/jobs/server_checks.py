@@ -4,8 +4,6 @@ A call's result only prompts a check, and the check decides. One call can fail f
 login other than the refused one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Keeps a worker's background jobs running: heartbeat, alerts, audits, page checks and checkpoints."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Coroutine

@@ -1,7 +1,5 @@
 """Looks up the tables whose rows triggers can update or delete under a rule, and keeps them for earlier rules."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial

@@ -7,8 +7,6 @@ It also notices when a scheduled or published draft, which Remit would not remov
 The renewal only saves a second approval. The engine makes the same check before it publishes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

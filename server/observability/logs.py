@@ -4,8 +4,6 @@ stdout is reserved for the MCP protocol. A traceback is logged as exception type
 third-party code puts the data it failed on into its messages.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import re

@@ -1,7 +1,5 @@
 """Redacts tokens from exported spans. A span is named after the tool an agent called, which can be any text."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

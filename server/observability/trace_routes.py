@@ -1,7 +1,5 @@
 """Keeps spans and trace contexts on the routes that remit.toml names. It needs the `traces` extra."""
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import quote, urlsplit
 

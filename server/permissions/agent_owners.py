@@ -1,7 +1,5 @@
 """Decides which person an agent belongs to."""
 
-from __future__ import annotations
-
 import json
 import logging
 import math

@@ -1,7 +1,5 @@
 """Says who can approve a command. `execution.policy.approvers` enforces it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from execution.core.command import Command, SagaState

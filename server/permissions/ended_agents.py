@@ -1,7 +1,5 @@
 """Decides whether an agent has lost its access, so that its webhook learns nothing more of its commands."""
 
-from __future__ import annotations
-
 from capabilities.resources import AGENT_PREFIX
 from capabilities.revocation import RevocationKind, RevocationScope
 from execution.store.access import authority, people

@@ -1,7 +1,5 @@
 """Finds what removed people's agents did under a name that another agent has now."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -4,8 +4,6 @@ A name alone never authorizes an action. The key file comes from `--operator`, R
 `operators` directory.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Finds the current limits of the person behind an agent or a command, for the issuer, the gateway and workers."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Final

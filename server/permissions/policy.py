@@ -1,7 +1,5 @@
 """Asks `execution.policy.permissions` about the configured people, and explains its refusals."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.command import Command

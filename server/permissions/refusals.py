@@ -1,7 +1,5 @@
 """The refusal of an operator's action. It keeps its cause apart, for a report on several actions."""
 
-from __future__ import annotations
-
 from server.exits import CommandFailed, ExitCode
 
 

@@ -1,7 +1,5 @@
 """Follows changes of remit.toml in a running process."""
 
-from __future__ import annotations
-
 from capabilities.file_cache import file_stamp
 from server.configuration.end_dates import without_ended_access
 from server.configuration.loader import CONFIG_NAME, Config, ConfigError, load_config

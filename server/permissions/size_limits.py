@@ -1,7 +1,5 @@
 """Tells workers which changes currently need two approvers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

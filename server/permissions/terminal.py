@@ -1,7 +1,5 @@
 """Decides who is shown a command for the terminal. Pages and alerts both ask here."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from server.configuration.end_dates import without_ended_access

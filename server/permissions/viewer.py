@@ -1,7 +1,5 @@
 """Decides which commands and reads a person may see. Pages, searches, exports and alerts all ask here."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Services are imported on first use, so that workers and CLI commands never load MCP.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """Finds the databases that an earlier release set up, and whose reads are therefore less limited."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Lists the safer defaults that this home lacks. The inbox and `remit doctor` show the step for each."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds the remote databases whose URL names no TLS mode, and for which Remit has not found one by itself."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final

@@ -3,8 +3,6 @@
 Only the issuer and subject identify a person. A name or email address can be a reason to refuse, never to accept.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The administrator's confirmation, without which the provider cannot make anyone an approver."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from pathlib import Path

@@ -4,8 +4,6 @@ A provider that responds but fails for one account pauses that person's access. 
 this for everyone.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Connects to the configured provider, and stores each account's refresh token."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The state of single sign-on, for `remit sso status` and `remit doctor`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from execution.text.timestamps import format_timestamp

@@ -1,7 +1,5 @@
 """Configures the provider, and takes people or the whole home off it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any, Final

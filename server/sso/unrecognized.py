@@ -4,8 +4,6 @@ Any newcomer could be one of them, with a second name or back after a removal. N
 have linked an account, or an administrator has accepted that risk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The console's background job. It loads the rest of single sign-on only once a provider is configured."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -5,8 +5,6 @@ updates and no objects. It still hashes events and reads fences. `__main__` chec
 Remit.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

@@ -3,8 +3,6 @@
 The throttle allows one concurrent request per client.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

@@ -4,8 +4,6 @@ Each order is proposed, approved and run in a `Harness`, whose journal is in mem
 up, and one payment follows. The sizes take turns, and the median of the rounds counts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import time

@@ -1,7 +1,5 @@
 """Running a load at some concurrency and measuring it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import statistics

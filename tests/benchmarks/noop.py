@@ -4,8 +4,6 @@
 step, the last one closes the root.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Compares the engine and the store with a minimal program that writes the same rows."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from pathlib import Path

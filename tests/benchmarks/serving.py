@@ -1,7 +1,5 @@
 """Benchmarks acceptance, status and startup latency, and an idle gateway's memory."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """Benchmarks the twelve commits through `UnitOfWork` and `Store`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from sqlalchemy import Connection

@@ -1,7 +1,5 @@
 """The real engine with one law broken: each mutant is one small function, and names the laws that may catch it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, replace

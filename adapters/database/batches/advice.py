@@ -1,7 +1,5 @@
 """Advises `in_batches` only for statements that batches would accept. The check needs further queries."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
 

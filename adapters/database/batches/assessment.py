@@ -1,7 +1,5 @@
 """Reads, as the reader, everything that the page of a change in batches needs."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Makes the changes of one batch, checks their outcome, and returns the rows for the undo."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Any

@@ -4,8 +4,6 @@ A *family* is a row of the statement together with the rows that foreign keys ch
 other are one family. An undo restores a family as a whole, in one transaction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final

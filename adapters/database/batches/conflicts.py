@@ -1,7 +1,5 @@
 """Finds, without writing, the saved rows that an edit, a policy or a key keeps from being undone."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Sequence
 

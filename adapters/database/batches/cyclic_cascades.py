@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted)
 
-from __future__ import annotations
-
 from adapters.database.batches.target import Target
 from adapters.database.preview.prediction import Effect
 from adapters.database.rows.cascades import Link

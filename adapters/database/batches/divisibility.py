@@ -1,7 +1,5 @@
 """Refuses a statement for which choosing the rows once is not enough."""
 
-from __future__ import annotations
-
 from adapters.database.batches.batcher import Batcher
 from adapters.database.batches.feedback import Feedback
 from adapters.database.batches.target import Target, not_in_batches

@@ -1,7 +1,5 @@
 """Tells which parts of a statement can read what its own earlier batches have changed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, the conditions come from the catalog, and the agent's statement was screened)
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Follows a statement through foreign keys and triggers, at any depth, to the other rows that it may change."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Collection
 from dataclasses import dataclass, field
 

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, and the conditions come from the catalog)
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
 

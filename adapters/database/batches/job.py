@@ -4,8 +4,6 @@ The marker counts the batches. A request that finds more of them than the journa
 resend nor a delayed request can make a batch that has no attempt of its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from abc import ABC, abstractmethod

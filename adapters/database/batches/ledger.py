@@ -1,7 +1,5 @@
 """The markers of a change in batches. One holds its totals and its position, and one for each batch holds its rows."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any

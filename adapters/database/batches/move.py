@@ -5,8 +5,6 @@ Remit runs them one after the other in each batch, so the form also works where 
 
 # ruff: noqa: S608 (both statements are screened afterwards)
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds other changes in batches by their markers: those with the same statement, and those in an undo's way."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection, Sequence

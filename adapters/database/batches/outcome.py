@@ -1,7 +1,5 @@
 """Words the result of a change in batches, or of its undo. What did not happen comes first."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Sizes batches so that each holds its locks only briefly."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Final
 

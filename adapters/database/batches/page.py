@@ -3,8 +3,6 @@
 The first and the last rows get an ordinary preview, with all its checks. The database sums up the rest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The saved rows that are not back yet: those that no undo has reached, and those that one has left."""
 
-from __future__ import annotations
-
 import base64
 import zlib
 from collections import Counter

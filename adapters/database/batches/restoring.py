@@ -1,7 +1,5 @@
 """Restores families of rows, and leaves those that the database refuses."""
 
-from __future__ import annotations
-
 from asyncio import get_running_loop
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Gives a few rows of a large change an ordinary preview, with all its checks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

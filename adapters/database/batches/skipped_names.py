@@ -1,7 +1,5 @@
 """Names the chosen rows that a write has skipped. Names are data, so only the marker's encrypted part holds them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reads the code of views, functions and triggers for the names that it uses. A name in a string counts too."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (the agent's own SQL is put into queries that the database keeps from writing)
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

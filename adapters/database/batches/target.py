@@ -1,7 +1,5 @@
 """The agent's statement with its table, as one transaction sees them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

@@ -1,7 +1,5 @@
 """What an approval of a change in batches fixes. Every batch enforces it."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass

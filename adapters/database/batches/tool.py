@@ -1,7 +1,5 @@
 """Adds `in_batches` to the tool `propose_NAME_sql`."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import Any, Final

@@ -3,8 +3,6 @@
 The write did not measure its side effects, so nothing can be compared in the other columns.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

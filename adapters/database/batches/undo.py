@@ -1,7 +1,5 @@
 """Makes one batch of an undo. It goes backwards through the saved rows that are not back yet."""
 
-from __future__ import annotations
-
 from asyncio import get_running_loop
 from bisect import bisect_left
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """What the approver of an undo in batches sees."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace

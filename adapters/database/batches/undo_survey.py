@@ -1,7 +1,5 @@
 """Compares the saved rows with the database before an undo's approval, to say how many can come back now."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Sequence
 from typing import Any, Final

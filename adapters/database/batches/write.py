@@ -1,7 +1,5 @@
 """Makes one batch of an approved change, within the terms of the approval."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Compares the rows of a finished change in batches with the copies that its undo uses, for an audit."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from adapters.database.batches.ledger import Position, read_position

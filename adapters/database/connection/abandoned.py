@@ -4,8 +4,6 @@ Closing a socket proves nothing, because the server may never learn of it. A tra
 server has said so, on its own connection or on another.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import aclosing, asynccontextmanager, suppress

@@ -3,8 +3,6 @@
 A transaction leaves nothing in the server's session, so PgBouncer's transaction mode works.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator

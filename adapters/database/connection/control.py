@@ -1,7 +1,5 @@
 """Examines and ends one of Remit's transactions from a second connection of the same login."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Hashable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Turns a driver's error into `Rejected` or `Unavailable`, with the database's message but no hidden value."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Mapping
 from enum import Enum, auto

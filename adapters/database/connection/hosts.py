@@ -1,7 +1,5 @@
 """Tells a server on this machine from one across a network."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 

@@ -1,7 +1,5 @@
 """Says why a connection to a server failed and what to do about it, and backs off after a refused login."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Lends connections, and replaces those that died while they were idle, as after sleep or a change of network."""
 
-from __future__ import annotations
-
 import statistics
 from collections import deque
 from typing import Any, Final

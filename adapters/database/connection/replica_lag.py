@@ -1,7 +1,5 @@
 """Measures how far replicas are behind, so that a long change can wait for them."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import abstractmethod
 from collections.abc import Callable, Coroutine

@@ -10,8 +10,6 @@ must not wait in `ask` inside a timeout or a second transaction of its own, whos
 Round trips decide how long rows stay locked, and several connections would share neither a snapshot nor locks.
 """
 
-from __future__ import annotations
-
 import asyncio
 import types
 from collections.abc import Callable, Coroutine, Generator, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Runs a part of a transaction without keeping its changes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """What transactions on PostgreSQL and on MySQL share: they start with their first request, and leave no locks."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import abstractmethod
 from collections.abc import Awaitable, Callable, Hashable, Sequence

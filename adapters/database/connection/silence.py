@@ -1,7 +1,5 @@
 """Tells a silent connection from a slow statement, long before the transaction's own timeout."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final, Protocol
 

@@ -1,7 +1,5 @@
 """Ends the transactions that no process knows of any more, as after a worker was killed during a network failure."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from adapters.database.connection.client import Database

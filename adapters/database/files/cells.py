@@ -1,7 +1,5 @@
 """Converts cells to their column's type. MySQL and SQLite would read `1,50` as 1, so none of this is left to SQL."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Reads a CSV file."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

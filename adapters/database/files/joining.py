@@ -3,8 +3,6 @@
 Previews, masks and the checks of secrets then treat the rows like other literals. Nothing stores or shows that text.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """What a CSV file and a workbook have in common: numbered lines of cells."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple

@@ -1,7 +1,5 @@
 """`SHOW FILES`: tells an agent which files it has been given, how they begin and end, and how to use them."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import deque

@@ -1,7 +1,5 @@
 """Writes a file's rows as SQL."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from decimal import Decimal
 

@@ -1,7 +1,5 @@
 """Finds the table in a file: its sheet or delimiter, its header, and its rows. It guesses no value."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Reads an XLSX workbook."""
 
-from __future__ import annotations
-
 import io
 import json
 import subprocess

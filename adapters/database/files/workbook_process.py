@@ -4,8 +4,6 @@ A few bytes can make the library allocate gigabytes, as one cell far from the ot
 fails. So it runs in a process of its own with limited memory. This file must import nothing of Remit.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import posixpath

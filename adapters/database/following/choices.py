@@ -3,8 +3,6 @@
 Nobody reviews these decisions before they apply, so a name in doubt is left out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from adapters.database.privacy.namesakes import chosen_names, contains_name

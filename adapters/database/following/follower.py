@@ -1,7 +1,5 @@
 """Decides when a client looks for migrations, and keeps what it found."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, nullcontext, suppress

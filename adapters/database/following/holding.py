@@ -1,7 +1,5 @@
 """Holds back a new column until a person decides, if it may have the data of one that is hidden or masked."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

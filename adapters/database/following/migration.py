@@ -1,7 +1,5 @@
 """Brings the decisions and the grants up to date with one snapshot of the schema."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The URL of a MySQL or MariaDB database, as remit.toml stores it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from functools import lru_cache

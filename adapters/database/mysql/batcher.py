@@ -1,7 +1,5 @@
 """Changes in batches on MySQL and MariaDB."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Final
 

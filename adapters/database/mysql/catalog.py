@@ -1,7 +1,5 @@
 """Reads the catalog of MySQL and MariaDB, and refuses one that may hide triggers or foreign keys."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace

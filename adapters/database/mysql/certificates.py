@@ -1,7 +1,5 @@
 """Reads the certificates that a server presents, without logging in."""
 
-from __future__ import annotations
-
 import hashlib
 import ssl
 

@@ -1,7 +1,5 @@
 """Divides MySQL's INSERT, UPDATE and DELETE into their clauses, and refuses what cannot be previewed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """The ways to read the time in MySQL and MariaDB."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import UTC, datetime
 from typing import Final

@@ -1,7 +1,5 @@
 """Opens connections, with TLS as the URL asks for it."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import ssl

@@ -1,7 +1,5 @@
 """Finds and ends Remit's sessions on MySQL and MariaDB."""
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple, Self
 
 from asyncmy.connection import Connection

@@ -6,8 +6,6 @@ again and writes them by key. So a statement whose rows not even the writer can 
 
 # ruff: noqa: S608 (names are quoted, and values are escaped as literals)
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 

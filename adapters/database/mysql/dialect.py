@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, and values are escaped as literals)
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, cast

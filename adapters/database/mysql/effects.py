@@ -3,8 +3,6 @@
 No catalog that the reader can see describes built-in or loadable functions, and a call of one needs no grant.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Classifies the errors of MySQL and MariaDB."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Writes a file's rows for MySQL and MariaDB."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from adapters.database.files.literals import FileLiterals

@@ -1,7 +1,5 @@
 """Keeps left-out values out of MySQL's errors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Final

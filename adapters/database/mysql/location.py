@@ -1,7 +1,5 @@
 """Where a MySQL or MariaDB database is, and how the things in it are named."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (the table's name is quoted, and values are parameters)
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.marker_table import CLEARED_AT_ONCE, MarkerTable

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, and values are escaped as literals)
 
-from __future__ import annotations
-
 from adapters.database.connection.session import Session
 from adapters.database.mysql.inspection.inventory import describe
 from adapters.database.mysql.inspection.readable_columns import readable_types, refuse_unchecked_joins

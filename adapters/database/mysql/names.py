@@ -4,8 +4,6 @@ The marker table is in the application's database, because a dump or a replica m
 rows that they vouch for. The procedure and the views are in another database if the owner may create one.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from typing import Final

@@ -1,7 +1,5 @@
 """The class that implements each `Part` for MySQL and MariaDB."""
 
-from __future__ import annotations
-
 from adapters.database.batches.batcher import Batcher
 from adapters.database.connection.control import Control
 from adapters.database.connection.errors import Errors

@@ -3,8 +3,6 @@
 MySQL has no login that is safe with an impostor, so a certificate that no public authority has issued is pinned.
 """
 
-from __future__ import annotations
-
 import ssl
 from dataclasses import dataclass, replace
 from typing import Final

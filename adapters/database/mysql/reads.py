@@ -4,8 +4,6 @@ The reader's grants and its read-only session keep a read from writing. This mod
 statements than queries, locks, and output to a variable or a file.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """Reads the lag from the read replica's own status. A primary does not know how far its replicas are behind."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from adapters.database.connection.client import Database

@@ -1,7 +1,5 @@
 """Writes the rows of an undo on MySQL and MariaDB, which check each foreign key after each row."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial

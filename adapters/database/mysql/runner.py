@@ -4,8 +4,6 @@ Without RETURNING, nothing tells which rows the agent's text would hit, so that 
 the rows again, evaluates what the page could not know, writes the values by key and reads them back.
 """
 
-from __future__ import annotations
-
 import json
 import tempfile
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Describes tables for the schema tool. Keys and triggers come from the catalog procedure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from itertools import groupby
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Joins statements into scripts. The server runs those of a script in order, and stops at the first error."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ MySQL has no whole-row values and no dynamic SQL in functions, and a view keeps 
 a statement can only reach a new column by naming its table.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -3,8 +3,6 @@
 Named locks and variables survive a rollback, so a connection is reset before another transaction uses it.
 """
 
-from __future__ import annotations
-
 import math
 from asyncio import get_running_loop
 from collections import deque

@@ -4,8 +4,6 @@ Triggers have no dynamic SQL, so their code names every table that they can writ
 committed state. The session's counters have no table names, but tell whether an update or a deletion was missed.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace

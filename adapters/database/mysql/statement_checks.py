@@ -1,7 +1,5 @@
 """Screens MySQL's statements."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.mysql.clauses import UnqualifiedColumn

@@ -3,8 +3,6 @@
 Those sessions set ANSI_QUOTES, but agents write for the default mode, in which double quotes enclose a string.
 """
 
-from __future__ import annotations
-
 import re
 from typing import ClassVar, Final
 

@@ -4,8 +4,6 @@ Only the write finds a duplicate in a functional index, a failed CHECK with text
 cascades too deeply. From MySQL 9.6 and MariaDB 12, the order of cascades is unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from functools import partial
 from typing import Final

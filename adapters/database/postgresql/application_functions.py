@@ -4,8 +4,6 @@ The preview runs it as the reader, and the write runs it as the writer. So it mu
 the same result. A function whose code does not show that is refused.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from typing import Final

@@ -1,7 +1,5 @@
 """Sends a column's values as one array, which PostgreSQL parses much faster than a list of rows."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Changes in batches on PostgreSQL."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Sequence
 from typing import Final

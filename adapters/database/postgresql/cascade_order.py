@@ -4,8 +4,6 @@ The triggers of foreign keys wait in one queue, so the cascades advance a level 
 level are checked while the next level is deleted, in an order that depends on where the rows are stored.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from adapters.database.preview.deletion_order import Failure

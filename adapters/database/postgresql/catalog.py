@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (the queries are put together from constants)
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """PostgreSQL's ways to read the time."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from datetime import datetime, timedelta

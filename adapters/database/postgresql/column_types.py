@@ -1,7 +1,5 @@
 """The catalog queries that reads and setup share."""
 
-from __future__ import annotations
-
 from typing import Final
 
 USER_SCHEMAS: Final = "n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'"

@@ -6,8 +6,6 @@ do, because a pooler gives the process to another client afterwards, and a resta
 
 # ruff: noqa: S608 (only numbers are inserted)
 
-from __future__ import annotations
-
 import math
 import secrets
 from collections.abc import Hashable

@@ -1,7 +1,5 @@
 """Derives the rows of PostgreSQL's statements."""
 
-from __future__ import annotations
-
 from adapters.database.preview.inserts import Derivations
 
 

@@ -1,7 +1,5 @@
 """PostgreSQL's values and expressions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from functools import lru_cache

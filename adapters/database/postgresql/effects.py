@@ -8,8 +8,6 @@ can call anything.
 
 # ruff: noqa: S608 (the query is put together from constants)
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator

@@ -1,7 +1,5 @@
 """Classifies psycopg's errors."""
 
-from __future__ import annotations
-
 import os
 import re
 from typing import Final

@@ -1,7 +1,5 @@
 """Writes a file's rows for PostgreSQL."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.file_tables import ColumnType

@@ -1,7 +1,5 @@
 """Keeps left-out values out of PostgreSQL's errors."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 import psycopg

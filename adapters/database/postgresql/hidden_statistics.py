@@ -1,7 +1,5 @@
 """Tells the agent when one of the server's own views hides values from the reader, so that all seems idle or empty."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.connection.session import Rows

@@ -1,7 +1,5 @@
 """Where a PostgreSQL database is, and how the things in it are named."""
 
-from __future__ import annotations
-
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
 

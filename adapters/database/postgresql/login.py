@@ -1,7 +1,5 @@
 """The parameters with which Remit connects to PostgreSQL."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from adapters.database.postgresql.tls import url_parameters

@@ -4,8 +4,6 @@ Inside a request it relies on TCP keepalives, which reach only as far as a poole
 on the write's time limit.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Final
 

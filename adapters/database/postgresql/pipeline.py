@@ -4,8 +4,6 @@ It uses `psycopg.pq`, because psycopg's cursors can neither stream in a pipeline
 The extended protocol refuses a text that holds several statements.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The expressions for the rows that have secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from adapters.database.privacy.probes.sql import ProbeSql

@@ -1,7 +1,5 @@
 """Finds the strongest protection that a server supports. No attempt sends a password that an impostor could reuse."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (the reader may run any query)
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator, Sequence
 from dataclasses import replace

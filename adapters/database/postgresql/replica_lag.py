@@ -1,7 +1,5 @@
 """Reads the lag of standbys from the primary's statistics, and from the read replica itself."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import Final, NamedTuple

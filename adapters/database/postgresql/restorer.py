@@ -1,7 +1,5 @@
 """Writes the rows of an undo on PostgreSQL."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Runs approved statements on PostgreSQL."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from adapters.database.connection.rounds import ask

@@ -1,7 +1,5 @@
 """Finds the secrets that a statement uses in its plan, so `*`, whole rows and views count too."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are escaped as literals)
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

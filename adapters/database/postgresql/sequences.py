@@ -1,7 +1,5 @@
 """Reads how far the sequence of a serial or identity column has come."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.connection.rounds import ask

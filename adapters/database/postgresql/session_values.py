@@ -3,8 +3,6 @@
 Remit's writer has no such session, so the column would be null.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

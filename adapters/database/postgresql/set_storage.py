@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, values are escaped as literals, and the agent's statement was screened)
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import count
 from typing import Any, ClassVar, Final

@@ -5,8 +5,6 @@ The writer's changes are not committed and their rows are locked, so the reader 
 
 # ruff: noqa: S608 (names are quoted, and values are escaped as literals)
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Sequence

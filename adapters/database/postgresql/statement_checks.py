@@ -1,7 +1,5 @@
 """Screens PostgreSQL's statements."""
 
-from __future__ import annotations
-
 from adapters.database.postgresql.application_functions import objection
 from adapters.database.preview.screening import StatementChecks
 

@@ -1,7 +1,5 @@
 """PostgreSQL's tokens."""
 
-from __future__ import annotations
-
 import re
 from typing import ClassVar, Final
 

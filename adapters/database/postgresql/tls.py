@@ -1,7 +1,5 @@
 """How a connection to a stored PostgreSQL URL is protected."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads a trigger's function and those that it calls, and refuses code whose writes cannot be listed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from itertools import pairwise

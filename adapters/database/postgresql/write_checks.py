@@ -1,7 +1,5 @@
 """Decides before the approval whether the writer will be allowed to make a change, and to undo it."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager

@@ -1,7 +1,5 @@
 """Finds the privileges that PostgreSQL's writer lacks for a change, and for the code that the change runs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Tells the approver what a statement's rows do not show: triggers that alter them, and left-out columns."""
 
-from __future__ import annotations
-
 from adapters.database.preview.prediction import Effect, Mode
 from adapters.database.preview.trigger_adjustments import settable_columns, skips_row
 from adapters.database.rows.changes import Unknown

@@ -4,8 +4,6 @@ An approval holds a digest of the rows. Where a bookkeeping timestamp has moved 
 value back before it computes that digest. Any other edit still changes the digest, and the list tells in which row.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ They never apply to a row that is being deleted, because new activity may be a r
 Nor do they include deadlines and events such as `expires_at`, or a time that went back or was cleared.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

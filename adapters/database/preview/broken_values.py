@@ -1,7 +1,5 @@
 """Finds the values that are valid JSON or PHP-serialized data before a change, and are not afterwards."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

@@ -3,8 +3,6 @@
 A value that is stored, as in `SET updated_at = now()`, keeps the time of the write.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Finds the stored rows with which the proposed rows of an upsert conflict. An unknown key may conflict with any."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field

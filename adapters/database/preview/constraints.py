@@ -4,8 +4,6 @@ The rest includes a trigger's errors, exclusion constraints, one partition's con
 values.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Coroutine, Iterable, Iterator, Sequence
 from typing import Any, Final

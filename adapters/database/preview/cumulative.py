@@ -4,8 +4,6 @@ A retry finds the values that the first call left. So a relative change is descr
 one is the same both times: by its difference, by its factor, and by the terms of its expression in any order.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Hashable, Iterator, Mapping
 from contextlib import suppress

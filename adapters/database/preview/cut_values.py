@@ -1,7 +1,5 @@
 """Refuses a write that would store a value as a read or a status has shortened it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Judges deferred foreign keys as the commit will: by the rows that a call's last statement leaves."""
 
-from __future__ import annotations
-
 from collections.abc import Coroutine, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Refuses a DELETE that the order of its cascades will make fail, and warns if that order is not known."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Previews a call on top of what the earlier calls of its plan will have written."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, MutableMapping, Sequence
 from typing import Any
 

@@ -3,8 +3,6 @@
 An estimate is only shown. The approval covers the expression, which the write evaluates again.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Finds the IDs that a change stores although the column's sequence has yet to give them out."""
 
-from __future__ import annotations
-
 from decimal import Decimal, InvalidOperation
 
 from adapters.database.connection.rounds import together

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, and the expressions come from the catalog)
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 

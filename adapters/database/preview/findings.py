@@ -1,7 +1,5 @@
 """Collects what the preview of a listed, counted or batched change has found, each with its kind of risk."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ A trigger, an erased command, a change in batches and a table without a key leav
 as someone else's edit.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

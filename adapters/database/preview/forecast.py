@@ -1,7 +1,5 @@
 """Previews a call as the reader: its statements' effects, what the approver is told, and what is pinned."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Mapping, Sequence

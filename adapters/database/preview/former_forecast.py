@@ -1,7 +1,5 @@
 """Predicts a call as releases up to 0.5.0 did, so that their approvals still hold."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

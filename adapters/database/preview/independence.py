@@ -1,7 +1,5 @@
 """Finds consecutive UPDATEs that cannot see each other's changes, unless two of them change the same row."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

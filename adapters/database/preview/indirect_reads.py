@@ -1,7 +1,5 @@
 """Finds where a statement reads a value that is known only at the write, without naming a column that has one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import cached_property
 from typing import Final

@@ -5,8 +5,6 @@
 So an assignment keeps what others have written if its edits are the same in both previews.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ A preview keeps no rows of a large statement, so later statements on its table a
 writes only other keys finds the same rows now as at its turn, where they are compared with the approval as usual.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Sequence

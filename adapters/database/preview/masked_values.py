@@ -3,8 +3,6 @@
 They go into copies of the effects, which only the page uses. The errors and results for agents use the originals.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

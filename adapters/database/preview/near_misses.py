@@ -5,8 +5,6 @@ Only the approver gets the counts. The reader evaluates the statement's own test
 
 # ruff: noqa: S608 (the agent's own SQL is put into a query that the database keeps from writing)
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A unique key that allows nulls identifies the rows of a call, and so allows an undo, if each of them has a value."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from adapters.database.preview.prediction import Effect, Mode

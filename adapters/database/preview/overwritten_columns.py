@@ -4,8 +4,6 @@ The undo follows the INSERT with an UPDATE of whatever a trigger has altered. A 
 update trigger sets its column too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import NamedTuple

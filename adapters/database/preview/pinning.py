@@ -1,7 +1,5 @@
 """Makes each preview of a call, and its write, use the moment and the rows of the preview that the approver sees."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, MutableMapping
 from datetime import datetime
 from typing import Any, Final

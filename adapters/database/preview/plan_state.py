@@ -1,7 +1,5 @@
 """Lets a plan's approval cover a row whose timestamp an earlier call sets, which no preview can know."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Hashable

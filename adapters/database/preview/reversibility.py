@@ -1,7 +1,5 @@
 """Decides before the approval whether a statement can be undone."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, values are escaped as literals, and the expressions come from the catalog)
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Any
 

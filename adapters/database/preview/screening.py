@@ -1,7 +1,5 @@
 """Refuses a statement that the writer must not run, before any of it is evaluated."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Set

@@ -4,8 +4,6 @@ The preview never evaluates such a condition, so its result is the same for a ri
 unknown, which no rule approves. Only the write, after a person's approval, shows whether any row matches.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Predicts the statements of a call in turn, each on top of those before it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from copy import copy

@@ -1,7 +1,5 @@
 """The limits of a change. Each request has a timeout, and the write gets the time that its preview suggests."""
 
-from __future__ import annotations
-
 import math
 from asyncio import get_running_loop
 from collections.abc import Awaitable, Callable, Iterator

@@ -3,8 +3,6 @@
 The result only decides what the page announces. The write rolls back after any difference that was not announced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

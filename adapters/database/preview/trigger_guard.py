@@ -1,7 +1,5 @@
 """Keeps a write from setting off more than its page has said. Changes, batches and their undos all use it."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tells the triggers that only set columns of their own row from the others, and finds the tables that those write."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace

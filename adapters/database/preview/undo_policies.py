@@ -1,7 +1,5 @@
 """The row security conditions that an undo must meet, and the changes of its write on which they depend."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Finds the triggers that an undo can fire, at any depth, and whether a rollback takes back all that they do."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 PostgreSQL logs a harmless `permission denied` when the reader checks a write with EXPLAIN.
 """
 
-from __future__ import annotations
-
 from contextlib import AbstractAsyncContextManager, nullcontext
 
 from adapters.database.connection.client import Database

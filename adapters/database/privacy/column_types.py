@@ -1,7 +1,5 @@
 """The types by which columns are screened."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Decides from its values whether a column is left out, or stays readable with its secrets masked."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Documents are scanned and not parsed, because a read can return a part of one.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Sequence

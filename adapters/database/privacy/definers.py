@@ -1,7 +1,5 @@
 """Refuses a call of a SECURITY DEFINER function, which could return what is left out with its owner's rights."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from typing import Final

@@ -6,8 +6,6 @@ when it first uses it. It then watches the columns that have too few values, and
 
 # ruff: noqa: S608 (names are quoted)
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import groupby
 from typing import Final

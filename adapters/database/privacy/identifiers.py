@@ -1,7 +1,5 @@
 """Recognizes the columns of card numbers, IBANs, and passport, tax and social security numbers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

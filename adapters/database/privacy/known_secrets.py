@@ -1,7 +1,5 @@
 """Recognizes the secrets that Remit has read wherever they appear again. They are kept only in memory."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

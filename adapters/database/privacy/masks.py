@@ -4,8 +4,6 @@ A masked column is left out, so the database refuses every query that uses it. S
 table replaced by one that has pseudonyms. A reference that escapes the replacement is still refused.
 """
 
-from __future__ import annotations
-
 import re
 from abc import abstractmethod
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Recognizes by its name a new column that may have the data of one that is hidden or masked."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.privacy.identifiers import kind_by_name

@@ -1,7 +1,5 @@
 """Compares the words of names, whether they are in the singular or the plural."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Final

@@ -1,7 +1,5 @@
 """What the search before a statement has learned about where its values can come from."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final

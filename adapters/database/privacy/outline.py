@@ -1,7 +1,5 @@
 """The text in which setup records a schema: the digest of each table's name, followed by those of its columns."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from functools import lru_cache

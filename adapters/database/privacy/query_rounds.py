@@ -4,8 +4,6 @@ The search is repeated with the results so far, until it asks for nothing new. A
 it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from adapters.database.connection.session import Row, Session

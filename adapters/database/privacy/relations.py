@@ -1,7 +1,5 @@
 """Finds the tables behind a statement's names, through views and functions."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping

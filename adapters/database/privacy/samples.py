@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted)
 
-from __future__ import annotations
-
 import re
 from abc import abstractmethod
 from collections import Counter, defaultdict

@@ -3,8 +3,6 @@
 A migration can add or rename such a column at any time.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from typing import Final, NamedTuple
 

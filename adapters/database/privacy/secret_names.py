@@ -1,7 +1,5 @@
 """Guesses from names and types which columns hold secrets or personal data. It never looks at a value."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from functools import lru_cache

@@ -5,8 +5,6 @@ It reads as the reader, so a mask tells an agent nothing that its own WHERE coul
 
 # ruff: noqa: S608 (names are quoted, and the limits are constants)
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterable, Sequence
 from typing import Any, Final

@@ -3,8 +3,6 @@
 Either the columns' names say so, or the table has few text columns, one of which holds keys such as `smtp_password`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple

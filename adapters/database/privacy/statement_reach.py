@@ -1,7 +1,5 @@
 """Estimates from a statement's words which tables and columns it can return values from. It errs on the wide side."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

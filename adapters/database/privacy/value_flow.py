@@ -1,7 +1,5 @@
 """Decides whether a computed value can be a copy of a secret. Only then is a weak one, such as `admin`, masked."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Finds the tables and columns for which the database denied a read. Its own message often names no column."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

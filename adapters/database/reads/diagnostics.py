@@ -1,7 +1,5 @@
 """EXPLAIN and SHOW in the read tool. Neither writes or uses a column that is left out."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

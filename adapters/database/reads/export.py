@@ -1,7 +1,5 @@
 """Turns the whole, masked result of a query into an export, whose numbers and dates a spreadsheet can use."""
 
-from __future__ import annotations
-
 import re
 from datetime import date, datetime, time
 from typing import Final

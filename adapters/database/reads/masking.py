@@ -1,7 +1,5 @@
 """Masks the secrets in the result of a read. `probes` keeps the query itself from looking into them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ first. The reader must be allowed the same query without those tests. And the qu
 it, such as a function, a view or a system table, can depend on who runs it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final, NamedTuple

@@ -6,8 +6,6 @@ change is built again from the parts that belong to a readable column, and whate
 
 # ruff: noqa: S608 (the table's name is quoted)
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The tool `query_NAME_sql`. The database keeps it from writing."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext, suppress
 from typing import Any, Final
 

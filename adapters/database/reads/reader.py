@@ -1,7 +1,5 @@
 """What the read tool needs from a database."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from typing import Final
 

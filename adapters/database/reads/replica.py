@@ -1,7 +1,5 @@
 """Sends an agent's reads to the read replica. They never fall back to the primary, which it is meant to protect."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

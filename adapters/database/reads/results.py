@@ -1,7 +1,5 @@
 """Bounds the result of a read."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """The tool `query_NAME_schema`: the tables that agents can use, with their columns, keys and comments."""
 
-from __future__ import annotations
-
 import re
 from abc import abstractmethod
 from fnmatch import fnmatchcase

@@ -3,8 +3,6 @@
 It follows names through aliases and subqueries without resolving them, which is enough for ordinary queries.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Fetches the whole result of a query for an export, which fails where an ordinary read would be cut."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing

@@ -3,8 +3,6 @@
 One row shows its parents and its most telling values. Several show where they differ, and say once what they share.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections import Counter, defaultdict

@@ -4,8 +4,6 @@ Two references of a row can lead to the same table. They are expected to agree o
 rows, because a customer and a warehouse may well be in different countries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Sequence
 from itertools import combinations
 from typing import Final, NamedTuple, Protocol

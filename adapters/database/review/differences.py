@@ -1,7 +1,5 @@
 """Reduces two versions of a large value to what differs: the changed keys of JSON, or passages of a text."""
 
-from __future__ import annotations
-
 import json
 import re
 from bisect import bisect_left

@@ -1,7 +1,5 @@
 """Turns one row's change into its entry on the page. It shows no stored value that is left out."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field, replace

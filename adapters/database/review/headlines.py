@@ -1,7 +1,5 @@
 """Sums up the rows of one table to which the same thing happens, for the first line that their approver reads."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

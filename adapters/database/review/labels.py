@@ -1,7 +1,5 @@
 """Says whose a row is, by its own name or by the rows that it refers to. It uses no column that is left out."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

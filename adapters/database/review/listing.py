@@ -1,7 +1,5 @@
 """Assembles a page's list of changes: a summary, the rows that are shown with the exceptions first, and all rows."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

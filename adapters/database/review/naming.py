@@ -1,7 +1,5 @@
 """Names a row for its approver by what it is, and by the rows that it belongs to."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from functools import lru_cache

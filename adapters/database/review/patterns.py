@@ -1,7 +1,5 @@
 """Finds the patterns in all rows of one statement and table, and the rows that break them, in bounded memory."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Callable, Hashable, Sequence

@@ -1,7 +1,5 @@
 """Says where rows belong, by the few parents and grandparents that tell most about them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass

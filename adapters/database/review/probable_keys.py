@@ -1,7 +1,5 @@
 """Guesses which columns refer to another table without a foreign key. A guess only ever names a row on a page."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from contextlib import suppress

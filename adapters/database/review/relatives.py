@@ -1,7 +1,5 @@
 """Reads what a page needs beyond a change's own rows to let a person recognize them. Agents get none of it."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import suppress

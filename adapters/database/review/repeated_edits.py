@@ -1,7 +1,5 @@
 """Finds the rows that several statements of one call edit, so that a page counts each of them once."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """The ways in which a column's new value can follow from its old one, such as `rises by 10%`."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Says which state a row is in, and how several rows split by their states."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence

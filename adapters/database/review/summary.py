@@ -1,7 +1,5 @@
 """Puts patterns and cascades into sentences. They come from the rows, and never from the agent's title or SQL."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

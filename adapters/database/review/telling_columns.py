@@ -1,7 +1,5 @@
 """Ranks a table's columns by how well their values let a person recognize a row."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping

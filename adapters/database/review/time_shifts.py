@@ -1,7 +1,5 @@
 """Says how far a date or a timestamp moves."""
 
-from __future__ import annotations
-
 import calendar
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Follows foreign keys from changed rows to the rows that the database changes with them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace

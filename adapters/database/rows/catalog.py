@@ -1,7 +1,5 @@
 """What previews and writes need to know about tables."""
 
-from __future__ import annotations
-
 import re
 from abc import abstractmethod
 from collections.abc import Collection, Mapping, Sequence

@@ -4,8 +4,6 @@ No result is kept for a later one, because a migration can come at any time. Onl
 similar work can send them all at its start, and need not find them one response after another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Final
 from weakref import WeakKeyDictionary

@@ -1,7 +1,5 @@
 """Rows and their changes, and the overlay through which a preview sees the statements before it."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

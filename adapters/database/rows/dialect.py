@@ -1,7 +1,5 @@
 """The SQL that differs between databases, and how their values are carried without loss."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Iterable, Sequence
 from typing import Any, ClassVar, Final

@@ -1,7 +1,5 @@
 """Names rows and values for pages and messages. It shows no stored value that is left out."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Turns PostGIS values, which PostgreSQL sends as hexadecimal extended WKB, into coordinates."""
 
-from __future__ import annotations
-
 import struct
 from typing import Any, Final
 

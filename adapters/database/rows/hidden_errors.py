@@ -1,7 +1,5 @@
 """Keeps left-out values out of the errors that the writer gets. Unlike the reader, it can read them."""
 
-from __future__ import annotations
-
 import re
 from abc import abstractmethod
 from collections.abc import Collection, Iterator

@@ -1,7 +1,5 @@
 """Masks the secrets in changed rows that go to a page or an agent, and refuses a write that would store the mask."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Parses the format of PHP's `serialize`, in which a string starts with its length in bytes."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Final

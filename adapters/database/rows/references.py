@@ -3,8 +3,6 @@
 The outcome depends on whether the database checks such a key before or after it reaches those rows.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tells an agent why it cannot read a table or a column, and what an operator can do about that."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.rows.catalog import Table

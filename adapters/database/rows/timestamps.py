@@ -3,8 +3,6 @@
 No catalog records that difference, so it goes by a column's name, type and values. Pages name the columns concerned.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache

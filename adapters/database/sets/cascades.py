@@ -1,7 +1,5 @@
 """Locks and reads the rows that foreign keys will change with some deleted rows, and sorts them into families."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Sequence
 from dataclasses import replace

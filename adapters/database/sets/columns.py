@@ -1,7 +1,5 @@
 """Operations on rows that are held as one list of stored values for each column."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from itertools import compress, count
 from operator import ne

@@ -1,7 +1,5 @@
 """Compares saved rows with the database, and sets aside those that someone has changed since."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 

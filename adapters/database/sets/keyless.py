@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted)
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Stored forms of long lists. JSON and compression spend their time per item, so these have few items."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import accumulate
 from operator import sub

@@ -1,7 +1,5 @@
 """Writes the rows of an undo by sets, and reads them back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from graphlib import CycleError, TopologicalSorter

@@ -1,7 +1,5 @@
 """Rows of one table that a batch has changed in the same way."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace

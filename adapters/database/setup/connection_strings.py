@@ -3,8 +3,6 @@
 No error repeats a part that could be a password.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Finds the columns that may hold a copy of a left-out column, such as those of an audit log."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Decides what agents can read, from the operator's choices, the schema and a sample of the data, and says why."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from adapters.database.settings import Settings

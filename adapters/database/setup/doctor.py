@@ -1,7 +1,5 @@
 """The connector's check for `remit doctor`: what makes the database unusable, and then what deserves a warning."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 
 from adapters.database.connection.client import Database

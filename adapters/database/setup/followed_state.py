@@ -4,8 +4,6 @@ It is stored in the marker table. All workers share it there, and a dump holds i
 grants that it describes.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """The part of setup that arranges for workers to follow migrations."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 from typing import Any

@@ -1,7 +1,5 @@
 """Decides about the columns of card numbers, IBANs, and passport, tax and social security numbers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from adapters.database.privacy.column_types import Types

@@ -1,7 +1,5 @@
 """Decides which schemas, tables and columns agents must not see."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Chooses the names and passwords of the reader and the writer."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

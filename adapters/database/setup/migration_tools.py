@@ -1,7 +1,5 @@
 """Says how to keep the application's migration tool away from a marker table that is among its own tables."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Final

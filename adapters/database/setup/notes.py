@@ -1,7 +1,5 @@
 """What setup says about the tables that agents get, what is left out, masks and personal data."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """What the operator asks of setup, and what a database's setup plans to do."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager

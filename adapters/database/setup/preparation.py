@@ -1,7 +1,5 @@
 """Starts the setup of the database that the operator named."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The part of `remit doctor` that looks for secrets that setup has not seen, and tries the masks."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Checks that the reader can neither write nor see what is left out. Setup and `remit doctor` both use it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -5,8 +5,6 @@ digest of each table's name, and the digests of the columns in order where somet
 is left out and not included.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from difflib import SequenceMatcher
 from typing import Final, NamedTuple

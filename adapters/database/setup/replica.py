@@ -1,7 +1,5 @@
 """Reads the URL of a replica for agents' queries, and checks that replica for setup and for `remit doctor`."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import abstractmethod
 from contextlib import aclosing

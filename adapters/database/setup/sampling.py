@@ -1,7 +1,5 @@
 """Judges columns by a bounded sample of their values. Each value is dropped as soon as its column is judged."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from itertools import groupby

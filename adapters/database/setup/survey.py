@@ -1,7 +1,5 @@
 """What setup reads from a database's catalog."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from adapters.database.settings import MARKER_TABLE

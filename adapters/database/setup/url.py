@@ -1,7 +1,5 @@
 """Tells from a pasted URL or path which kind of database it is. No error repeats a part that could be a password."""
 
-from __future__ import annotations
-
 import os
 import re
 from typing import Final, NamedTuple

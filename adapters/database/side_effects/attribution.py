@@ -4,8 +4,6 @@ After a write and its undo, a timestamp or a version number has moved on althoug
 records such steps, so that the undo of an earlier command can follow them back to the value that it left.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Compares the database's own counts of changed rows with the changes that Remit knows of."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable
 

@@ -1,7 +1,5 @@
 """Remembers the calls whose triggers did something that an undo could not reverse, so that the next page says so."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from dataclasses import replace

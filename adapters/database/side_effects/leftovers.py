@@ -1,7 +1,5 @@
 """Compares the side effects of an undo with those of its write, to find what is not as it was before the write."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence

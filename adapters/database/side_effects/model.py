@@ -1,7 +1,5 @@
 """The side effects of one transaction, by table."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

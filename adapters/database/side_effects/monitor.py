@@ -1,7 +1,5 @@
 """What each database can tell about the changes of an open transaction."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final, Self

@@ -1,7 +1,5 @@
 """Finds the changes of an open transaction that its page did not list."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Finds the rows that changed rows refer to. Triggers usually keep totals in those."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Describes side effects for the agent and the approver. Only columns that are not left out are shown."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 

@@ -5,8 +5,6 @@ computes a total afresh is right, and Remit cannot always tell the two apart, so
 a type or the code only ever leaves a value alone: timestamps, version counters, aggregates and inserted rows move on.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Changes in batches on SQLite."""
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Collection, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads SQLite's catalog."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """SQLite's ways to read the time."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import datetime
 from typing import Final

@@ -1,7 +1,5 @@
 """The catalog queries that reads and setup share."""
 
-from __future__ import annotations
-
 from typing import Final
 
 SQLITE_TABLES: Final = r"""

@@ -5,8 +5,6 @@
 
 # ruff: noqa: S608 (names are quoted)
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import groupby

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, and values are escaped as literals)
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from adapters.database.preview.derivation import Cell

@@ -1,7 +1,5 @@
 """SQLite's values and expressions."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Sequence

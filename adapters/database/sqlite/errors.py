@@ -1,7 +1,5 @@
 """Classifies SQLite's errors."""
 
-from __future__ import annotations
-
 import sqlite3
 from typing import Final
 

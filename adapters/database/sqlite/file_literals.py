@@ -1,7 +1,5 @@
 """Writes a file's rows for SQLite."""
 
-from __future__ import annotations
-
 from adapters.database.file_tables import ColumnType
 from adapters.database.files.cells import Value
 from adapters.database.files.literals import FileLiterals

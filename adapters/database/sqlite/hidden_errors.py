@@ -1,7 +1,5 @@
 """Keeps left-out values out of SQLite's errors."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from adapters.database.rows.catalog import Table

@@ -1,7 +1,5 @@
 """Where a SQLite file is, and how the things in it are named."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

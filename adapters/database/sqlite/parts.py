@@ -1,7 +1,5 @@
 """The class that implements each `Part` for SQLite."""
 
-from __future__ import annotations
-
 from adapters.database.batches.batcher import Batcher
 from adapters.database.connection.errors import Errors
 from adapters.database.connection.replica_lag import ReplicaLag

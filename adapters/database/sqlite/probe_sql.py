@@ -1,7 +1,5 @@
 """The expressions for the rows that have secrets."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from collections.abc import Sequence

@@ -4,8 +4,6 @@
 refused only in the agent's text, and not turned off for the connection.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.connection.session import Session

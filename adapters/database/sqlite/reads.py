@@ -1,7 +1,5 @@
 """Reads from a file that is open read-only, under an authorizer."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncGenerator, Callable
 

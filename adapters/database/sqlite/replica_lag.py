@@ -1,7 +1,5 @@
 """SQLite has no replication of its own."""
 
-from __future__ import annotations
-
 from adapters.database.connection.client import Database
 from adapters.database.connection.replica_lag import ReplicaLag
 

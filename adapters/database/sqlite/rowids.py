@@ -1,7 +1,5 @@
 """The rowids of tables whose key is something else. An external full-text index finds its rows by them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.connection.session import Session

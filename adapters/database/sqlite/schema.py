@@ -1,7 +1,5 @@
 """Describes tables for the schema tool."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Finds the secrets that a statement uses by compiling it, so `*` and views count too."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The tables and views that a statement names, for the search for secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

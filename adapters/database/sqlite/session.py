@@ -1,7 +1,5 @@
 """Transactions on SQLite. It has no logins, so an authorizer takes the place of the reader's grants."""
 
-from __future__ import annotations
-
 import os
 import re
 import sqlite3

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, and values are parameters)
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence

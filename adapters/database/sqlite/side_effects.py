@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted)
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass

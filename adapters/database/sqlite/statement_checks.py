@@ -1,7 +1,5 @@
 """Screens SQLite's statements."""
 
-from __future__ import annotations
-
 from adapters.database.preview.screening import StatementChecks
 from adapters.database.sqlite.quoted_names import require_known_names
 

@@ -1,7 +1,5 @@
 """SQLite's tokens."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from sqlglot import Tokenizer, TokenType

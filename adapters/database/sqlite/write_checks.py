@@ -1,7 +1,5 @@
 """What SQLite's writer may do."""
 
-from __future__ import annotations
-
 from adapters.database.preview.deletion_order import Failure, check_deletion_order
 from adapters.database.preview.prediction import Effect
 from adapters.database.preview.write_checks import WriteChecks

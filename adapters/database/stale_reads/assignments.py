@@ -1,7 +1,5 @@
 """Finds the columns in which a statement would overwrite an edit."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

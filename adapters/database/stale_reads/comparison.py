@@ -13,8 +13,6 @@ disappears when the session's own writes are taken out of the tables. If a secon
 changed, because a new read then settles it by step 1.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence

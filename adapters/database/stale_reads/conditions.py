@@ -1,7 +1,5 @@
 """Finds the columns that the condition of a write compares with literals."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from adapters.database.statement.conditions import conjuncts

@@ -1,7 +1,5 @@
 """Compares the result that an agent got with that of the second run, in the cells that one value can have shaped."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence

@@ -3,8 +3,6 @@
 The form of a member is the text that `->>` gives, so it does not tell 10 from "10", nor null from a missing member.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from decimal import Decimal

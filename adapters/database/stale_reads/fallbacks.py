@@ -1,7 +1,5 @@
 """Tells an expression that builds on a column's present value from one that only falls back on it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from sqlglot import exp

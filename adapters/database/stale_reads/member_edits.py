@@ -1,7 +1,5 @@
 """Finds the members of a JSON document that an assignment sets to constants or removes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Final, Literal

@@ -1,7 +1,5 @@
 """Lists the members of a JSON document that a write changes, as parts of their column's value."""
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import Any, Final, Literal
 

@@ -3,8 +3,6 @@
 A small number names a row only under the label of its key, and a view may give the key any label.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple

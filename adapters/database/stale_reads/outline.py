@@ -4,8 +4,6 @@ It only spares second runs and false alarms. A query without an outline is compa
 cell, so no form of SQL has to be understood here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final

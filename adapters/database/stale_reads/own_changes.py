@@ -3,8 +3,6 @@
 A query that gives its earlier result on those tables differs only because of the session's own writes.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence

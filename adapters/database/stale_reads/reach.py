@@ -1,7 +1,5 @@
 """Finds the views and functions behind the names in an agent's queries."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds a write's rows in an earlier query and in its result."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Lists the values that a call changes, with the function that compares them with its agent's queries."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, values are escaped, and the reader may run any query)
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The queries of one session, as they concern one written table."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

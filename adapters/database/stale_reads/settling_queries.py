@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (the queries are only shown to the agent)
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Brings a stored value and the text of a query's result into one form. A second run settles what that misses."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal, InvalidOperation
 from typing import Any, Final

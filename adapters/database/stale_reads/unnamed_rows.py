@@ -3,8 +3,6 @@
 The query runs once more without the written rows. What is missing then is their share of the result.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Turns the comparison of each written table into a verdict, and names the read that settles a refusal."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Recognizes the expressions that show all of a column, or all of one member of its JSON document."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final

@@ -1,7 +1,5 @@
 """The rows that a write changes, with their names and their present values as an agent may see them."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

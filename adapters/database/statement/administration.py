@@ -1,7 +1,5 @@
 """The advice for statements that neither tool runs, because they change no rows that Remit could show or restore."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.statement.maintenance_advice import GIVE_SQL_TO_PERSON, advice_on_function, advice_on_statement

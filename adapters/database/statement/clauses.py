@@ -1,7 +1,5 @@
 """Divides an INSERT, UPDATE or DELETE into its clauses, and refuses every other statement."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Set
 from dataclasses import dataclass, replace

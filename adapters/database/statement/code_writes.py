@@ -1,7 +1,5 @@
 """Lists the writes in the code of a PostgreSQL or SQLite trigger. Limits on tables rely on it, so it never guesses."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from typing import Final

@@ -4,8 +4,6 @@ The databases differ in which tables a name can see. So a column belongs to one 
 otherwise to every table of the statement that has such a column.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Finds the conditions among a statement's tokens, and splits one into the parts that must all hold."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.statement.clauses import QUERY_WORDS, Statement

@@ -1,7 +1,5 @@
 """Reads the path to a member of a JSON document from the tree of an expression."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Leads from a refused statement to the maintenance tool for its job, or to the command that turns that tool on."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, Final

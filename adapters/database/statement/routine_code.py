@@ -3,8 +3,6 @@
 SQL that the code builds as text is not seen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import IntEnum

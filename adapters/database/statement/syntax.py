@@ -4,8 +4,6 @@ The parser knows many dialects and accepts more than it understands. So the name
 compared with its tree, and a caller treats those that the tree has lost as used in an unknown way.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Pieces of an agent's SQL. They are cut at token boundaries and never regenerated, so they keep their meaning."""
 
-from __future__ import annotations
-
 import re
 import string
 from abc import abstractmethod

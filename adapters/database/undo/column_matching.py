@@ -4,8 +4,6 @@ PostgreSQL numbers its columns, so the answer is exact. Elsewhere, a rename look
 goes by the values in other rows, and then by position and type. It reports what it has only assumed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field

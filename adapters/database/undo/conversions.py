@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (values are escaped as literals)
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """Reports the earlier, written and present values of the columns that stop an undo."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Clears the copies of rows that no undo can use any more."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Decides which of a write's rows one undo writes: those that it names or all, apart from those that are back."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Records a table's columns with a write, so that its undo can recognize them after a migration."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

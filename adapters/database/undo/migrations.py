@@ -1,7 +1,5 @@
 """Rewrites a write's saved rows for the columns and types that their tables have now, and says what that changes."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace

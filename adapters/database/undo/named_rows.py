@@ -4,8 +4,6 @@ A row that the write deleted or gave another key brings back the rows that refer
 another row that is not back. A row that the write created takes with it the rows that the write made refer to it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

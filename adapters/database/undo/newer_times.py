@@ -1,7 +1,5 @@
 """Lets an undo go ahead after bookkeeping timestamps have moved on, without setting them back."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace

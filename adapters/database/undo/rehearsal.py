@@ -1,7 +1,5 @@
 """Tests, before a write commits, whether its undo would bring back the rows that triggers have deleted."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Writes the rows of an undo, and checks the result."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Works out the changes that reverse a write, and refuses them if someone has changed its rows since."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ A history has everything that the write did to one row, in all its statements. R
 as after `id = id + 1`, share one.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field

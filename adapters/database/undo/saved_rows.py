@@ -1,7 +1,5 @@
 """What a write saves for its undo: each statement's changes, and the rows as the whole write left them."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Previews and runs the undo of a write. Both run as the writer, which alone can read the marker."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ of an undo that was rolled back are stored in the marker table, encrypted like t
 only keyed digests of them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

@@ -4,8 +4,6 @@ Remit cannot tell from a trigger's code whether its result is right: stock must 
 follow its rows. So no such value is kept or put back unless the approver has seen it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Those releases took a key that the preview could not work out for one without a conflict, and kept no earlier values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -3,8 +3,6 @@
 The record is a row of the marker table. It commits with each part, and is encrypted like the rows of the write.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Warns the approver of an undo about rows that Remit cannot read, and that would make the undo fail."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from adapters.database.rows.changes import RowChange, by_table

@@ -1,7 +1,5 @@
 """Compares the rows of a finished write with the copy that its undo uses, in a read-only transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Literal

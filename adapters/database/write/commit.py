@@ -1,7 +1,5 @@
 """Runs the agent's statements as the writer, and refuses every outcome other than the forecast."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Lists the keys that the database gave to inserted rows, so that the history finds those rows."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

@@ -12,8 +12,6 @@ Other literals (`5.0` for `5`), a schema's name, the aliases of other tables and
 statement.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Final

@@ -3,8 +3,6 @@
 Only an UPDATE of constants on the same keys can be such a request, and only if someone has changed one of them since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import repeat

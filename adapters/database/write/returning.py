@@ -1,7 +1,5 @@
 """Runs the agent's own text, on databases whose RETURNING clause tells which rows it changed."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Makes the changes of one approved statement."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 
 from adapters.database.parts import Part

@@ -1,7 +1,5 @@
 """Runs the tool `propose_NAME_sql` in one transaction."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence

@@ -1,7 +1,5 @@
 """Compares a statement's rows with the approved ones, before and after it runs."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reads from the API server, finds kinds, and keeps calls within the namespaces that the operator allowed."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Sends requests to one API server."""
 
-from __future__ import annotations
-
 import math
 import ssl
 import tempfile

@@ -1,7 +1,5 @@
 """Asks a cluster who the configured account is and what it may do. Reviews store nothing, so they are reads."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import dataclass

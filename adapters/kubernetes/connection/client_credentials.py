@@ -3,8 +3,6 @@
 No error here quotes the entry or a plugin's output, because messages reach agents and logs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

@@ -1,7 +1,5 @@
 """Finds the kinds in all API groups: with one request from Kubernetes 1.27 on, and else with one for each version."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -5,8 +5,6 @@ calls share those lists within one preview. Before each deletion all kinds are l
 that, because a stalled one is as silent as a kind without changes.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Reads contexts from kubeconfig files, merged as kubectl merges them. No error quotes a file's content."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

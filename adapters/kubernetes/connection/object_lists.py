@@ -1,7 +1,5 @@
 """Lists a kind's objects page by page, by default only their metadata."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from functools import partial

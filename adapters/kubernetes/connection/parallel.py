@@ -1,7 +1,5 @@
 """Sends independent reads at the same time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 

@@ -1,7 +1,5 @@
 """Turns the API server's error responses into errors for the agent."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The write requests. Each is conditional, and a dry run is the same request with one more option."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Keeps responses for a limited time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
 from typing import Final

@@ -1,7 +1,5 @@
 """What the calls of one plan share within a worker. Losing any of it only costs requests."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The arguments of the write tools, and how a manifest is split into objects."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

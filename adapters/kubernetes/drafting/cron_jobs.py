@@ -1,7 +1,5 @@
 """Makes a Job from a CronJob's template, as `kubectl create job --from` does."""
 
-from __future__ import annotations
-
 from adapters.kubernetes.drafting.drafts import KubeCall, starting_point
 from adapters.kubernetes.objects.fields import Object, dig
 from remit import Rejected

@@ -1,7 +1,5 @@
 """Recognizes the tools that deploy an object, and Remit's own field managers."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.kubernetes.connection.requests import MANAGER

@@ -1,7 +1,5 @@
 """A write that is ready to be shown or sent, and what a plan's earlier calls leave for it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The API server reports success when it ignores `status`, drops a field whose fea
 webhook restore a value. Only a comparison of the request with the dry run shows that.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Asks the API server what a write would store."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable

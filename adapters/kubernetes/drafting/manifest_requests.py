@@ -1,7 +1,5 @@
 """Chooses how a manifest is sent, so that it does what `kubectl apply` would on an object that kubectl made."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncGenerator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reads from the cluster's OpenAPI description how a strategic merge patch treats each field of a built-in kind."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 from weakref import WeakKeyDictionary

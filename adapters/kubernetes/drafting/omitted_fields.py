@@ -1,7 +1,5 @@
 """Finds the fields that stay although a manifest omits them."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Final

@@ -4,8 +4,6 @@ The object's managedFields tell which lists are merged by key. A prediction is o
 the server computes the result, and nothing is written unless the two agree.
 """
 
-from __future__ import annotations
-
 import json
 from copy import deepcopy
 from typing import Any

@@ -1,7 +1,5 @@
 """Drafts the write that an agent's apply, patch or delete asks for."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from copy import deepcopy
 from dataclasses import replace

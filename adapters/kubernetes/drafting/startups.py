@@ -1,7 +1,5 @@
 """Tells from a draft whether a write starts pods, how long a plan waits for them, and what configuration they read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, Any, Final
 

@@ -1,7 +1,5 @@
 """Computes the patch of a client-side `kubectl apply` from the previous manifest, the new one and the stored object."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from adapters.kubernetes.drafting.merge_rules import MergeRules

@@ -3,8 +3,6 @@
 A dry run always starts from the stored object, so the undo of a change cannot be tried before the change is made.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Keeps the secrets of a changed object off the page, and out of the saved copy unless the undo needs them."""
 
-from __future__ import annotations
-
 from operator import eq
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Separates an object's content from what the server and controllers maintain."""
 
-from __future__ import annotations
-
 import json
 import re
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Refuses a manifest or patch with a text that the read of a large object has cut."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

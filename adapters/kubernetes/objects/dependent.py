@@ -1,7 +1,5 @@
 """What an object's metadata says about its owners and its origin."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

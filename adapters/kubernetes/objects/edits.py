@@ -1,7 +1,5 @@
 """Tells an edit, which stops a write or an undo, from what autoscalers and other controllers do by themselves."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Final

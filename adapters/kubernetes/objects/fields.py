@@ -1,7 +1,5 @@
 """Compares and merges JSON values field by field."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Kinds of objects, and the address of one object."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote

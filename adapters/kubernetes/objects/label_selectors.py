@@ -1,7 +1,5 @@
 """Tests labels against a label selector."""
 
-from __future__ import annotations
-
 from adapters.kubernetes.objects.fields import Object, dig
 
 

@@ -3,8 +3,6 @@
 This is only for display. Approvals and rules use the paths of `differences`, which must stay the same across releases.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, field

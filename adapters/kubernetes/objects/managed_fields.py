@@ -1,7 +1,5 @@
 """Reads and writes `metadata.managedFields`, the cluster's record of which tool owns which field."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple

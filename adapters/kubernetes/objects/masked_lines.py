@@ -3,8 +3,6 @@
 A line with a mask must be unchanged, so a secret cannot be moved to another setting or brought into the open.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Masks the secrets in objects and logs, and refuses a write that would store or evade the mask."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

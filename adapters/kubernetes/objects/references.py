@@ -1,7 +1,5 @@
 """The other objects of its namespace that a workload or an Ingress needs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any, Final

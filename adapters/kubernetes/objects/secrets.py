@@ -4,8 +4,6 @@ Nothing that a preview returns may depend on a stored value, or an agent could t
 a key that a write sets is always shown as changed, and the approval pins the Secret's version, not its values.
 """
 
-from __future__ import annotations
-
 import base64
 from typing import Any, Final
 

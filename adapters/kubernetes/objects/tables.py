@@ -1,7 +1,5 @@
 """The columns that the API server prints for objects, as in `kubectl get -o wide`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.kubernetes.objects.fields import Object, dig

@@ -1,7 +1,5 @@
 """Reads YAML and JSON with the scalar types of kubectl's parser, which differ from PyYAML's."""
 
-from __future__ import annotations
-
 import base64
 import json
 import math

@@ -3,8 +3,6 @@
 Release 0.4.0 left every changed object so. Today it happens only if the cluster refuses a handover.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from typing import Final

@@ -4,8 +4,6 @@ The API server gives each changed field to whoever wrote it. A handover gives it
 without one is left free, because any owner would make a later apply by another tool fail.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from typing import Final

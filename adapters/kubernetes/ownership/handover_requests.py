@@ -1,7 +1,5 @@
 """Carries out a handover: within the write itself where the API server allows that, or else by a second request."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Recognizes writes that start one-time work. Restoring the object would not reverse that work."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds the existing objects that a new object takes over. Deleting the new object would delete them too."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from typing import Final

@@ -3,8 +3,6 @@
 The cluster applies a budget only to evictions. It lets every deletion and every scaling through.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 from typing import Final

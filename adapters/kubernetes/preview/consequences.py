@@ -1,7 +1,5 @@
 """What a write does beyond its fields, and why it cannot be undone."""
 
-from __future__ import annotations
-
 import json
 import textwrap
 from collections import Counter

@@ -1,7 +1,5 @@
 """Names what is dangerous in an object's new content, in phrases for the summary at the top of the page."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import islice, product
 from typing import Any, Final

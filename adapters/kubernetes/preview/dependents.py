@@ -1,7 +1,5 @@
 """Finds the objects that a deletion takes with it."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from dataclasses import dataclass, replace
 

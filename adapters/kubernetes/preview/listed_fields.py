@@ -1,7 +1,5 @@
 """Tells which fields of an object a row of a list has shown."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """What Argo CD and Flux delete with one of their objects. They track it in its status, without owner references."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Says who else manages an object or its fields, and may therefore overwrite a change."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

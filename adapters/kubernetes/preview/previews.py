@@ -1,7 +1,5 @@
 """Turns a draft into the preview that the approver sees and that rules test."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

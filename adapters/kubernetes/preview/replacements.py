@@ -1,7 +1,5 @@
 """Says which fields a write replaces, and what the agent's earlier reads showed of them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Compares what depends on a deleted object with what its page showed, which the preview's memo records."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Set
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The headings of calls. They are made before the cluster is contacted, so the usual kinds are listed here."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.kubernetes.connection.api import default_namespace

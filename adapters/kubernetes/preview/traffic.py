@@ -1,7 +1,5 @@
 """Finds the Services that a write leaves without a ready pod."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any, Final
 

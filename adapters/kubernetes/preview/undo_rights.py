@@ -1,7 +1,5 @@
 """Asks the cluster, before the approval, whether it would accept the undo of a write."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from functools import partial

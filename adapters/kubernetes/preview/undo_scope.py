@@ -1,7 +1,5 @@
 """Limits the undo of a creation to what the command made, and names what else stays or is lost."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds the workloads and Ingresses that use an object which is to be deleted."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

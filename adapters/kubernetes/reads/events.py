@@ -1,7 +1,5 @@
 """Lists events with the newest first. The API server can only list them by name."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Final

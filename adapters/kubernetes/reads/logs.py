@@ -1,7 +1,5 @@
 """The read tool for a container's log."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

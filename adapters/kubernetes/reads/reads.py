@@ -1,7 +1,5 @@
 """The read tool for one object or a list."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """Finds out why a workload's pods are not ready."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Follows a deleted pod to the one that its controller starts in its place."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.kubernetes.connection.api import Api

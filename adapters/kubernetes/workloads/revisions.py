@@ -1,7 +1,5 @@
 """The earlier revisions of a workload, which its ReplicaSets or ControllerRevisions keep."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads whether a workload's pods have caught up with its specification, and if not, what is in their way."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Previews a draft, sends it only while it is the approved one, and finds it again after a lost response."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Tells from the stored object whether a write has landed, and reports what was stored."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reports how a stored write is doing: whether its pods became ready, and whether another tool has reverted it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Decides what a call in a plan takes from earlier reads, and what it reads again. A single call shares nothing."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import Final
 

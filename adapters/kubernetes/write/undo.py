@@ -1,7 +1,5 @@
 """Drafts the write that reverses an earlier one, and keeps what others have changed in other fields."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from adapters.kubernetes.connection.refusals import CHANGED_SINCE

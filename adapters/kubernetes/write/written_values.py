@@ -1,7 +1,5 @@
 """Compares an object with the copies that its write saved for an undo. It makes one GET and no dry run."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

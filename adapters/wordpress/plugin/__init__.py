@@ -1,7 +1,5 @@
 """Remit's plugin for WordPress. `PLUGIN` is the part that also works alone, as a must-use plugin."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Packs the plugin as the zip file that WordPress installs."""
 
-from __future__ import annotations
-
 import zipfile
 from pathlib import Path
 from typing import Final

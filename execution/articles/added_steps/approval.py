@@ -6,8 +6,6 @@ that with the command. A command that is not covered asks a person. `_outdated_s
 article since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial

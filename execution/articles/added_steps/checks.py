@@ -3,8 +3,6 @@
 A failed check only warns, because the publication or an earlier step may make it pass. All run again at its turn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import asdict, dataclass, field, replace

@@ -3,8 +3,6 @@
 The copy and its pictures are stored by their hashes, which the approver signs. Nothing is sent to that system here.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tells the values that added steps have written from those that someone else has."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -3,8 +3,6 @@
 Most sites have no added steps, so the rest of this package is imported on first use.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

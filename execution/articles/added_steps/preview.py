@@ -1,7 +1,5 @@
 """Decides which of an article's added steps will run, and what its approver is told that each one sends."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ A step's command is inserted in the transaction that lists it in the article's p
 command wakes the article whenever it ends or has to wait, and polling covers a lost message.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import assert_never

@@ -1,7 +1,5 @@
 """Runs a check of an added step at its turn, and records what the article's page did not show of the result."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """A post's primary category, and the categories that a publication creates."""
 
-from __future__ import annotations
-
 import html
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Proposals and settings name all three kinds by a key. A post's values name them 
 where a taxonomy's key is its REST base.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """A post as a read found it on the site. An edit starts from one."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

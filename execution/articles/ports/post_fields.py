@@ -4,8 +4,6 @@ They have their names and values in the WordPress REST API. A custom field is na
 of a value, so that the journal can tell whether a field changed without holding its text.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ The stored values are fields of the post (see `post_fields`), so they share its 
 may contain the SEO plugin's variables. An empty text, or an `index` of None, stands for the site's default.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The port through which agents' reads reach a WordPress site."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """Optional abilities of a site's adapter. The publishing saga uses each one if the adapter has it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol, runtime_checkable

@@ -4,8 +4,6 @@ A part is read and edited like a post. Its ID is `KIND:KEY`, such as `pattern:12
 alt text of that picture in the library.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, Protocol
 

@@ -1,7 +1,5 @@
 """What a site offers besides a post's text: authors, parent pages, the fields of a post type, and languages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """The adapters of WordPress sites, beside the ports that every saga has."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

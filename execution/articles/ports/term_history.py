@@ -1,7 +1,5 @@
 """What Remit's merges and deletions of terms have done to a post. They are nobody's edit of that post."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, runtime_checkable

@@ -1,7 +1,5 @@
 """The port for the categories and tags of one WordPress site."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The port for one WordPress site, and the values that cross it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol

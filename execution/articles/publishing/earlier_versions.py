@@ -6,8 +6,6 @@ featured image. Up to version 5, only Remit's plugin hides the uploads from visi
 apart by `PublishParams.exact` (from version 2) and `PublishParams.shared` (from version 3).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -4,8 +4,6 @@ They are written once, as JSON, when the proposal is accepted, so any worker can
 are kept in the content store and referenced by hash.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -8,8 +8,6 @@ plugins that react to the write find the cover, and so that a published post pro
 the pictures, because another post that reuses one would lose its cover when this post is unpublished.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import Final

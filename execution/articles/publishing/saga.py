@@ -8,8 +8,6 @@ be recalled. A step is left out if its system is not configured or the proposal 
 New proposals use the version below. Those in `earlier_versions.py` finish the commands that started on them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Adds to the status of an article, or of a plan of edits, how each of the added steps is doing."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator, Sequence

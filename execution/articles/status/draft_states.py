@@ -3,8 +3,6 @@
 The console's pages, the inbox, the terminal and the statuses all take their words from here.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Notes about drafts that were left in WordPress because someone had worked on them or published them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

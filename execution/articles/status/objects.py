@@ -4,8 +4,6 @@ The newest successful pivot determines the state (see `execution.admission.histo
 published takes its state from its newest unfinished command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum

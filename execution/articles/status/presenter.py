@@ -4,8 +4,6 @@ A problem stops a command and can be corrected in the next version. A warning do
 get something other than what was proposed.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

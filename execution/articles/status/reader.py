@@ -1,7 +1,5 @@
 """Adds articles and their added steps to the statuses. Importing this module registers their presenter."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING

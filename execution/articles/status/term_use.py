@@ -1,7 +1,5 @@
 """Which categories and tags a command concerns, as far as the journal knows. WordPress numbers them all together."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

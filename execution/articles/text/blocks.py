@@ -5,8 +5,6 @@ equals what the editor itself would save, so an element becomes a native block o
 Anything else, such as a list item with a code sample, becomes a Custom HTML block. The markup is that of WordPress 6.1.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The citation marks that chat products leave in copied text. Only the chat itself can display them."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -5,8 +5,6 @@ sources. Harmless changes are ignored: whitespace, curled quotes, dashes, smilie
 output of embeds, shortcodes and dynamic blocks. Stylesheets and scripts are not evaluated. Nothing here does I/O.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections import Counter, defaultdict

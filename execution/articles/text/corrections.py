@@ -1,7 +1,5 @@
 """Compares a person's corrections of an article with a later version, and finds those that it lacks."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

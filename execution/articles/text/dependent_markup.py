@@ -1,7 +1,5 @@
 """Markup that must follow an edit: a link that shows its own target, a block's settings, and footnote numbers."""
 
-from __future__ import annotations
-
 import json
 import re
 from bisect import bisect_left

@@ -1,7 +1,5 @@
 """Remembers what was computed from recent documents, because a publication examines the same ones at several steps."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache, wraps
 from typing import Any, Final, cast

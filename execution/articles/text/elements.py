@@ -1,7 +1,5 @@
 """Find, replace and remove whole elements of stored HTML. Everything else stays byte for byte."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

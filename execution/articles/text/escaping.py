@@ -5,8 +5,6 @@ punctuation. Numeric references here have three digits, because the HTML filter 
 the shortcode parser turns `&#91;` back into a bracket. `html.unescape` reverses every function in this module.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -3,8 +3,6 @@
 The markdown-it plugin is not used: it knows only YAML, and it discards any prose between two leading horizontal rules.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

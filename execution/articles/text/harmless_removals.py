@@ -4,8 +4,6 @@ Removing anything else may change what readers learn: it can reveal hidden text,
 one. So a value counts as well as a name, and whatever is not listed here gets a warning.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -4,8 +4,6 @@ An entry is a host name, `*.domain` or `*`, which allow HTTPS on the default por
 `http://files.internal:8080`, which allows exactly that scheme, host and port.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from fnmatch import fnmatchcase

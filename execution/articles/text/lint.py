@@ -4,8 +4,6 @@ The checks read only the markup to be stored, so the preview and the validation 
 readers would almost certainly get a broken page. Code and formulas are exempt.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -4,8 +4,6 @@ The output uses only markup that WordPress keeps for every role and that needs n
 bold title, and task boxes are characters. The syntax is defined in `execution.articles.text.markdown_syntax`.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections import Counter

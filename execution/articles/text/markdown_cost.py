@@ -4,8 +4,6 @@ In the worst case the parser takes time proportional to a paragraph's length tim
 input could occupy a processor for minutes. The cost is estimated before inline markup is parsed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Final

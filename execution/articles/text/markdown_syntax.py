@@ -7,8 +7,6 @@ Other rules keep what an author clearly means: emphasis beside CJK text needs no
 or only fall keeps them, and a link definition is hidden only if it holds a URL or a path that a link uses.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Compares the markup that was sent to a site with what the site stored. Differences in spelling do not count."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Warnings and errors about content, worded for the agent that proposed it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Extract what a reader gets from HTML: passages of text, code, links and media. Takes linear time."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Read the tags that search engines use from the head of a page."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from html import unescape

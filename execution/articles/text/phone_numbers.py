@@ -1,7 +1,5 @@
 """Recognize one telephone number in its different spellings, and in the links that dial it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

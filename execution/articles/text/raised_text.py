@@ -1,7 +1,5 @@
 """Turns text that a style raises or lowers into `<sup>` and `<sub>`. Without its style, 10³ would read as 103."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from html import escape
 from typing import Final

@@ -4,8 +4,6 @@
 an attribute or a URL.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from bisect import bisect_right

@@ -1,7 +1,5 @@
 """The allow-list for raw HTML in Markdown, and the inert copy of an article that approvers are shown."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Find what a person searches for in stored HTML, in any spelling, and quote the text around it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from itertools import islice

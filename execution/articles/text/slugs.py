@@ -10,8 +10,6 @@ a difference. A slug is groups of lower-case ASCII letters and digits joined by 
 A trailing number (`top-10`) is allowed, because slugs are compared whole.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

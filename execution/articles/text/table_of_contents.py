@@ -1,7 +1,5 @@
 """Recognize a table of contents that a plugin added to a post, by its structure and not by the plugin's name."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

@@ -6,8 +6,6 @@ are left, and so is a match inside a longer word unless there is no other. Witho
 spelling is preferred. Each copy of a telephone number keeps its own separators.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 Markdown documents usually begin with their title, and WordPress themes print the title above the content.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -4,8 +4,6 @@ A post holds text in its body, in attributes such as `alt`, and in the JSON sett
 one spelling, so that quotes, dashes, character references and white space match however they were typed.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import unicodedata

@@ -3,8 +3,6 @@
 Neither can be recalled, so both are sent last. They omit the reason, which is meant for the site's operators.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.articles.withdrawal.params import WithdrawParams

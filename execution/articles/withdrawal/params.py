@@ -5,8 +5,6 @@ its expected version, its row and its recipients all come from that record, neve
 An agent names the article. For a post that Remit did not create, the plan starts from the agent's read of it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from html import unescape

@@ -1,7 +1,5 @@
 """What the approver of a withdrawal is told, also where it is one call of the undo of an agent's work."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final

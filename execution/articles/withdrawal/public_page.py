@@ -1,7 +1,5 @@
 """Checks that anonymous readers no longer get a post that WordPress has unpublished."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from _remit.error_codes import ErrorCode

@@ -1,7 +1,5 @@
 """The redirect of a takedown. Remit's plugin stores it with the post, so both take one request."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from urllib.parse import quote, unquote, urljoin, urlsplit

@@ -5,8 +5,6 @@ Nothing is written before the pivot, and after it recovery only goes forward. A 
 again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial

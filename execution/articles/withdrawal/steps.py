@@ -7,8 +7,6 @@ An agent's proposal is about the post rather than one version of it. People may 
 approval, and their edits stay in the draft. The undo of a publication stops at such an edit.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

@@ -3,8 +3,6 @@
 The application's data is not frozen. The worker reads it, because it can change until the entitlement is granted.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field

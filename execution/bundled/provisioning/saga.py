@@ -8,8 +8,6 @@ is sent last.
 This is the shortest saga, and a good one to copy when writing your own.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Stores every change of a large call in the result of its check, so that it is signed and erased with the rest."""
 
-from __future__ import annotations
-
 import base64
 import json
 import sys

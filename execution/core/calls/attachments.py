@@ -5,8 +5,6 @@ plan, approval subject and receipts hold only the hash of a document with their 
 chained, and the document is checked against it on loading. Each document has a random salt, which is erased with it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterator, Mapping

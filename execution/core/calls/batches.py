@@ -4,8 +4,6 @@ Each batch is one attempt of the command's only step. Until the last one, an att
 has come, and does not count as the step's result.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace

@@ -1,7 +1,5 @@
 """Gives the risks of one call from what is signed about it, alone, in a plan, as an added step or as an undo."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property

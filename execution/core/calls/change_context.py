@@ -4,8 +4,6 @@ It has its own field of the check's result, so it is signed and erased with the 
 because a value that a call does not change must not stop its write.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence

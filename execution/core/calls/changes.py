@@ -1,7 +1,5 @@
 """The list of changes behind a preview: which objects a call creates, changes, moves or deletes."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

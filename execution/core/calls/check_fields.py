@@ -1,7 +1,5 @@
 """The fields of a check's result that the engine and the approval screens read, and their typed form."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

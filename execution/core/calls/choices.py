@@ -4,8 +4,6 @@ An undo that meets such a change is rolled back with `choice_needed`, and previe
 choice by asking for another preview, so it is always part of what is signed.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Stores a copy of what a call deletes in the result of its check, so that it is signed and erased with the diff."""
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib

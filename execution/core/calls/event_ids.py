@@ -1,7 +1,5 @@
 """The IDs of outcome events. They follow from the journal, so they are the same for every sender and retry."""
 
-from __future__ import annotations
-
 import hashlib
 
 from execution.core.command import SagaState

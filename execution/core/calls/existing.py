@@ -1,7 +1,5 @@
 """Finds the steps that succeeded without a write, because their lookup found the effect already there."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

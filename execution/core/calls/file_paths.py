@@ -4,8 +4,6 @@ Admission stores a mark for each path among a command's objects. A mark has only
 it outlasts an erasure. Case and Unicode forms are ignored, as some file systems do.
 """
 
-from __future__ import annotations
-
 import hashlib
 import posixpath
 import unicodedata

@@ -1,7 +1,5 @@
 """The risks that a connector's preview has found, each with its kind."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The fields that a connector's write reads and sets, by which Remit relates writes to the same objects."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Marks a command whose pivot took effect after it was given up. `decisions.late_pivot` ends such a command."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

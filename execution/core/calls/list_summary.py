@@ -3,8 +3,6 @@
 The sentences help a person to read the list. They are no warnings, and neither rules nor agents get them.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence

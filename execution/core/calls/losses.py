@@ -1,7 +1,5 @@
 """Marks a finished write whose system has lost its own record of it, as after a restore from a backup."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

@@ -1,7 +1,5 @@
 """Marks a command whose write was made, but cost its object values that the page did not show."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

@@ -3,8 +3,6 @@
 A block keeps its place in the result, with the number of its attachment instead of its data.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

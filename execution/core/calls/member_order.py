@@ -4,8 +4,6 @@ The journal stores and hashes JSON with sorted members, and business keys depend
 the order beside its arguments, where the approver signs it. It consists of positions, so it holds nothing to erase.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any, Final

@@ -3,8 +3,6 @@
 A root's parameters hold their hashes outside the frozen plan, so no signature or key depends on them.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from typing import Final

@@ -4,8 +4,6 @@ Most MCP servers expect one client that waits for each response. Calls that reac
 other, and calls that overtake each other leave another state than the agent meant.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Final
 

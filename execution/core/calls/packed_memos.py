@@ -1,7 +1,5 @@
 """The form in which a check's result stores the memo of a connector's preview."""
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib

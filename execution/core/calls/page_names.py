@@ -1,7 +1,5 @@
 """The names by which a page calls an object besides its key, such as a product's title and SKU."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Final

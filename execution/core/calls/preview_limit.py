@@ -1,7 +1,5 @@
 """The result of a preview that runs out of time on a system that is up. Unlike an outage, waiting does not end that."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

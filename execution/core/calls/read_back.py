@@ -1,7 +1,5 @@
 """The fields of a step's result that say how the stored state differs from what was approved."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 

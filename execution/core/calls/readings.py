@@ -1,7 +1,5 @@
 """The state of the objects that a command changes, as it read them just before or just after its write."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

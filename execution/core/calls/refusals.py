@@ -4,8 +4,6 @@ Most concern the placeholders that a read puts for a secret or for the rest of a
 After the others, the agent must read again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 

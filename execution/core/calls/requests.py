@@ -4,8 +4,6 @@ The ID itself is stored with the command's arguments, and is erased and archived
 journal, so that a retry still finds the command.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from typing import Final

@@ -3,8 +3,6 @@
 Every way to approve reads these declarations, so none has a list of its own. The texts belong to the single risks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum, Flag, IntEnum, StrEnum, auto

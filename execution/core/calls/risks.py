@@ -3,8 +3,6 @@
 A pull request's checks are an example: a pending one may pass, but a new failure needs a new approval.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds the list of changes in a call's signed results."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

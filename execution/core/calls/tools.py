@@ -3,8 +3,6 @@
 Each write tool is an intent named `propose_SERVER.TOOL`, with the definition `SERVER.TOOL`. Tokens name the server.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:

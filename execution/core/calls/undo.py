@@ -1,7 +1,5 @@
 """How the journal represents an undo: an ordinary command whose frozen plan names the command that it reverses."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

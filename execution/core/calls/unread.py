@@ -3,8 +3,6 @@
 The approval of such a page counts only while the object cannot be read. Otherwise a person is asked again, with a diff.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 Nothing is waived yet at that point. The new page names those fields, and a person must sign it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar

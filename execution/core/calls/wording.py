@@ -1,7 +1,5 @@
 """What a call does, in its connector's own words. Pages and rows show that in place of tables of fields."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final

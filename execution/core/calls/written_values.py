@@ -1,7 +1,5 @@
 """What has become of the values that a finished command wrote, as an audit reads it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final, Literal
 

@@ -1,7 +1,5 @@
 """Turns results and decisions into row changes and journal events."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ Between batches the saga is before its pivot again. So the next batch needs the 
 command that has sent nothing also stops this one. The batches that were made are not compensated: they have an undo.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

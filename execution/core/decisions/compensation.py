@@ -7,8 +7,6 @@ A step that may have taken effect is reconciled first, and is not compensated wh
 failed compensation goes to review and is never reported as done. Independent compensations continue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any

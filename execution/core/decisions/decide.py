@@ -8,8 +8,6 @@ Two rules always hold: a step is never given up while one of its attempts is unp
 lookup that finds nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, assert_never

@@ -4,8 +4,6 @@ Nothing is removed automatically. A review lists the unedited duplicates, and an
 removal is a separate compensation that expects the version the operator saw. The step keeps its state and receipt.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from typing import Any

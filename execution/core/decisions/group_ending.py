@@ -1,7 +1,5 @@
 """Ends a group whose calls have started, and stops one after a restore."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.decisions.apply import _consume_approval, void_approvals

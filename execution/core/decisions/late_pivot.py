@@ -4,8 +4,6 @@ The pivot is recorded as done, so that its command keeps its key and no revision
 stops. The later steps do not run, because the steps that they build on may have been rolled back.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.calls.late_pivots import LANDED_LATE

@@ -9,8 +9,6 @@ The window only decides whether to keep trying. Whether a write may be sent agai
 fence, exactly as without it.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

@@ -4,8 +4,6 @@ Suppose a preview showed a credit of 10, and the row now has 25. If the two late
 15 and from 15 to 25, they account for the difference. If a step is missing, someone else has edited the field.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -8,8 +8,6 @@ same result, which is how a saga resumes after a crash.
 current time asks for another pass. A wait without a time lasts until something else wakes the saga.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, Final
 

@@ -5,8 +5,6 @@ anyone approves one of the two objects. A pivot that was given up without a resp
 system that overruns its declared time limit would leave that effect without the steps before it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final

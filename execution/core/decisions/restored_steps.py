@@ -5,8 +5,6 @@ would prove nothing, so its review opens after one lookup, and an operator can r
 A step that compares readings of its objects needs no review if they show that it has not run.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, Final
 

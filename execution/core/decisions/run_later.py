@@ -4,8 +4,6 @@ The signatures decide. While the change waits, the root's `not_before_ms` repeat
 counted like a scheduled publication.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from execution.core.command import Approval, SagaState, parse_params

@@ -4,8 +4,6 @@ A grant lasts a week at most. If the token allows a later `publish_at`, the appr
 on. It must be given before the grant ends, and the signed subject states until when the remaining steps may run.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

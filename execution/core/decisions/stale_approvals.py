@@ -4,8 +4,6 @@ Such an approval is voided, and a person is asked again with a new preview. If t
 grant, its signed subject says until when it renews the grant (see `execution.engine.approval.renewals`).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

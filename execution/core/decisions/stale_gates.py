@@ -4,8 +4,6 @@ Such a gate is given up and never counts as passed or approved. An approval also
 requested while a notification remains to be sent.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 Until then it is an aborting saga like any other: its fences are refused, and its sent writes are looked up.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.calls.batches import STOPPED_EARLY

@@ -5,8 +5,6 @@ not wait for them: it ends and frees its locks, so that a slow or failing system
 withdrawal. Its root stays due until every step has ended, and `next_move` chooses what happens next.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum

@@ -3,8 +3,6 @@
 The page, the run and the report all use `find_stays`, so they agree however a night is split into rounds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any

@@ -8,8 +8,6 @@ A group that starts under approval rules has no signature. Each of its calls nee
 undone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum

@@ -3,8 +3,6 @@
 Names that contain slashes form a tree, so an object moves with its folder.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Lets the preview of a plan show each call's diff as it will be after the earlier calls."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 A write succeeds when it is stored. What it starts, such as a service, may become ready later or never.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace

@@ -1,7 +1,5 @@
 """References, by which a call of a plan uses a value from an earlier call's result. Both ends are JSON pointers."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

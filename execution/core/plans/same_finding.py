@@ -1,7 +1,5 @@
 """Compares what a call's check found in the preview of a plan with what it finds later."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import replace

@@ -4,8 +4,6 @@ Its frozen calls are only candidates. A worker reads their objects and leaves ou
 covers the rest. What stays is listed in two erasable documents: one from the proposal, and one from that worker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -4,8 +4,6 @@ The step asks again for a loss that the page did not show, or for an edit that s
 added steps have written is neither, so the articles of a day can be approved together.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

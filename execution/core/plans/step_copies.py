@@ -1,7 +1,5 @@
 """The copy of an article that an added step sends to a system with limits of its own."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Literal

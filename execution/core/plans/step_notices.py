@@ -1,7 +1,5 @@
 """What the approver of an added step must know about its article, as a part of the text that they sign."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace

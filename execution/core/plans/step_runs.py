@@ -4,8 +4,6 @@ It is a command with gates and no write. Once it has succeeded, it starts its st
 its pivot, and its approval covers them in the same way. The runs of an article are the versions of one object.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

@@ -3,8 +3,6 @@
 A check's result has only a finished diff, and its refusal goes to agents too. So values travel beside both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """The order in which a plan's calls are undone: last call first, but what a call restarts comes after what it reads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final

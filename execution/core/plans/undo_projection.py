@@ -1,7 +1,5 @@
 """Predicts what each undo of a plan will find at its turn, from the readings of the calls that are undone before it."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Decides what abandoning a step does. A review's promise and the ruling that carries it out both come from here."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from execution.core import nested

@@ -5,8 +5,6 @@ last write to an object must be unchanged. Earlier writes are only counted, beca
 is always a finding. Compensated effects must be gone, and a write abandoned with an unknown outcome must not exist.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum

@@ -4,8 +4,6 @@ A fact is only evidence: it changes no state and never counts as a receipt. A ru
 A fact that contradicts a finished command opens a review.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from execution.core.command import Command, SagaState

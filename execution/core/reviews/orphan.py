@@ -4,8 +4,6 @@ A marker is a hash and does not reveal its owner, which may be a lost journal or
 therefore never removes an orphan. An operator leaves it or deletes it by hand, and the next audit closes the review.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

@@ -3,8 +3,6 @@
 `execution.engine.rulings` applies the verdicts.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType

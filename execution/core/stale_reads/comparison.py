@@ -1,7 +1,5 @@
 """Compares what a read showed with the value that a write finds."""
 
-from __future__ import annotations
-
 import json
 import re
 from enum import Enum, auto

@@ -4,8 +4,6 @@ The digests keep the shape of the result. Each number, and each line of a text, 
 A placeholder that no present value restores stands for something that has changed or that nobody has looked up.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

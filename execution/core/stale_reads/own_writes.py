@@ -4,8 +4,6 @@ Suppose it read a stock of 10, and the row now has 8. If its own writes went fro
 value. If they went from 9 to 8, someone else took one first. A value that it set itself is known whatever came before.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib

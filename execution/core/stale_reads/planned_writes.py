@@ -4,8 +4,6 @@ What a later call finds is the work of an earlier one, so only the first call th
 state. If that call edits the value, the comparison waits until a later call replaces or deletes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """What a kind of system says about a write: which values it replaces, and what a read showed of them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -4,8 +4,6 @@ A session is one process of `remit connect` or of a stdio gateway, which a clien
 agent's calls that name no session share the one whose ID is empty.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.command import Command, parse_params

@@ -5,8 +5,6 @@ fence of each write adds them to the index of names, under its agent. Rules cons
 again in the fence, where the writes of one agent to one system take turns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ A place's name is part of every key, so a renamed place would run the same refun
 the removal of a test system, so it does not refuse.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -6,8 +6,6 @@ gave the earlier approval, and the write builds on what the other commands wrote
 After anyone else's edit nothing happens here, and the comparison before the write stops the command.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Records the state of a command's objects when a person is asked. After a restore, it shows whether the write ran."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

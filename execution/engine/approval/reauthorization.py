@@ -8,8 +8,6 @@ The later calls of a plan are not commands yet. Their steps are signed on the pl
 to the plan's frozen parameters, which name each call by its hash.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection, Iterable

@@ -5,8 +5,6 @@ It is not offered for a grant that its issuer made shorter than the time to appr
 whose access Remit cannot see. Those need `remit reauthorize`.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from functools import partial

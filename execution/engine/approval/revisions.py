@@ -1,7 +1,5 @@
 """Ask for approval again when a person has changed the object that a request was prepared from."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

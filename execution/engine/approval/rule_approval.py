@@ -17,8 +17,6 @@ A call of a plan that no person has signed is approved and verified like a singl
 `foresee_rule` asks the same questions about a call that is no command yet.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, replace

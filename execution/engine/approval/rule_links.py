@@ -1,7 +1,5 @@
 """Follows symbolic links for a server on the worker's own machine, so that none leads a call out of a rule's folder."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Applies this worker's size limits when an approval is requested, and again before the write."""
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Collection, Mapping

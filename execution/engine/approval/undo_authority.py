@@ -1,7 +1,5 @@
 """Decides before a fence whether a write has the authority of a person who asked for an undo."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from execution.core.person import requester_of

@@ -1,7 +1,5 @@
 """Asks again when an undo was rolled back because a person must choose (`execution.core.calls.choices`)."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from _remit.error_codes import ErrorCode

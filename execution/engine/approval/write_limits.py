@@ -1,7 +1,5 @@
 """Applies the limits on writes: after a preview, so that nobody is asked in vain, and again at the fence."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 

@@ -7,8 +7,6 @@ spare and the worker has time to spare. On a busy worker, a backlog of proposals
 Nothing here is durable. A queued saga stays due in the journal, where the sweep of any worker finds it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 from collections import Counter

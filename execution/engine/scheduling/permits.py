@@ -4,8 +4,6 @@ Lookups and compensations go first, then approved changes, then everything else.
 A kind that has been passed over several times in a row goes next, so none waits for ever.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Collection

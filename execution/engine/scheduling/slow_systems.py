@@ -1,7 +1,5 @@
 """What a worker has learned about slow work. It is kept in memory, because losing it costs only one more try."""
 
-from __future__ import annotations
-
 from typing import Final
 
 _COMMANDS_MAX: Final = 1_024

@@ -4,8 +4,6 @@ A worker has one event loop, whose time the running sagas share equally. While i
 the backlog sooner, and would slow down every other command. While the sagas wait for a distant system, it would.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import Final

@@ -4,8 +4,6 @@ Without a backlog, each sweep reads everything that is due. With one, it reads w
 The older sagas are then read once in a while, a page in each sweep, in case one was missed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

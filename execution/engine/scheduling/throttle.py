@@ -10,8 +10,6 @@ With `SharedRates`, the rate limit and the probe after a pause apply to all work
 per worker.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import re

@@ -8,8 +8,6 @@
 A preview that a person has asked for is never refused. That person gets the warning instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

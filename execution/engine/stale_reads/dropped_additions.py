@@ -7,8 +7,6 @@ Every text keeps an empty one, so that case needs other signs to tell it from a 
 are sentences, and two reads have shown the value before it was filled.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Sequence

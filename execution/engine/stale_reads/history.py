@@ -1,7 +1,5 @@
 """Loads the reads and the writes of an agent's sessions, for the search of one preview."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Sequence
 from contextlib import aclosing

@@ -3,8 +3,6 @@
 The new page shows those as the old values, so nothing else would say that the call was not made from them.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Runs the comparison with an agent's reads for a command that a worker has leased."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

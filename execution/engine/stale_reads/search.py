@@ -1,7 +1,5 @@
 """Searches an agent's reads for the values that a write replaces, and finds those that have changed since."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple

@@ -5,8 +5,6 @@ found. That is safe even if the first request is still on its way, because a con
 system itself refuses to apply the write twice, or to objects that are no longer as approved.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import math

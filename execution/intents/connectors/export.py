@@ -1,7 +1,5 @@
 """A table that a connector's read exports as a CSV file."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

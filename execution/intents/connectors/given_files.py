@@ -1,7 +1,5 @@
 """Lets a connector read the files that a person or a bot has handed to the calling agent."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 

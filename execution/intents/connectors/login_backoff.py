@@ -1,7 +1,5 @@
 """Keeps a connector from repeating a refused login for every request."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

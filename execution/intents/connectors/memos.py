@@ -1,7 +1,5 @@
 """Carries the memo of a connector's preview to the previews that repeat it, and to its write."""
 
-from __future__ import annotations
-
 from execution.core.command import parse_params, receipt_from_json
 from execution.core.outcomes import Receipt
 from execution.core.plans.groups import call_link_of, progress_of

@@ -1,7 +1,5 @@
 """The result of a connector's write that took effect in part, and the call that completes it."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Runs the `readiness` function of a connector's finished write, or of its undo."""
 
-from __future__ import annotations
-
 import logging
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Asks a connector whether a write was reversed in the part of the history that a restored journal lacks."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from execution.core.calls.attachments import is_erased

@@ -1,7 +1,5 @@
 """Lets a connector's preview continue while its system is up, even if the connector reports no progress itself."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress

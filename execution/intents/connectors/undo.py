@@ -1,7 +1,5 @@
 """The undo of a connector's write: a second command with its own preview and conditional write."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

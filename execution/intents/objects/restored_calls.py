@@ -4,8 +4,6 @@ The reading that preceded such a write is lost with it. The objects are therefor
 approval was requested, or else with the digest in the preview. Whatever these do not prove is left to an operator.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from execution.core.calls.check_fields import PreviewData

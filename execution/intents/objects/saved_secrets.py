@@ -4,8 +4,6 @@ The digest and the object's name stay readable, because gateways and consoles co
 a reading counts as one whose value is not known.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, replace
 from typing import Any, Final

@@ -4,8 +4,6 @@ The first reading is committed with the attempt and the second with the response
 write, notice that someone has changed the object since, and find out whether a write without a response took effect.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress

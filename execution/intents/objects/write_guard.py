@@ -1,7 +1,5 @@
 """Compares the objects, just before a write, with what its approver saw."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

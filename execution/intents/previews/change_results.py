@@ -1,7 +1,5 @@
 """Turns a list of changes into the result of a check: without secrets, of limited size, and with a diff."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections import Counter

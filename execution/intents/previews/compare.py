@@ -1,7 +1,5 @@
 """Builds the result of a check that shows the approver what a write will change."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """Makes the copy of a deleted object that its page offers. Only a worker knows the secrets, so it masks them here."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from typing import Any

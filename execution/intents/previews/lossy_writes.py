@@ -3,8 +3,6 @@
 Every kind of system comes here with the whole values before and after the write, not with what its page shows of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from typing import Any, Final, NamedTuple
 

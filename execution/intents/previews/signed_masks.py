@@ -3,8 +3,6 @@
 A check runs again before the write, and stops it unless the result is the signed one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The time limit of a queued read. An agent's read ends with its tool call, but a person's preview may take longer."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """Finds out whether a waiting proposal's diff or draft is current. The check before the write does not rely on it."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@ A worker runs only the operations in its own catalog. Reads share a system's rat
 never open its circuit breaker.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """A worker's side of `execution.store.reads.write_checks`: reads whether finished writes are still in place."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from execution.audit.losses import record_presence

@@ -1,7 +1,5 @@
 """Recognizes the result of a write that the server made only after Remit had stopped reading."""
 
-from __future__ import annotations
-
 from typing import Final, Protocol, runtime_checkable
 
 from execution.core.calls.readings import CURRENT, Readings, is_same_state

@@ -1,7 +1,5 @@
 """Runs the steps of an undo with the arguments, results and keys of the command that it reverses."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Describes an undo as a change of its own: the original's list, reversed, and a title in the same words."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Any, Final, Protocol, runtime_checkable

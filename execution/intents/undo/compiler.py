@@ -3,8 +3,6 @@
 An undo is approved and run like any command. Its object is named after the original, so it succeeds only once.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace

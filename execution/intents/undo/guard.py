@@ -1,7 +1,5 @@
 """Decides whether the objects of a command are still as it left them, or will be once the earlier undos have run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial

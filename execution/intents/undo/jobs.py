@@ -1,7 +1,5 @@
 """Lists an agent's work in a period as jobs: a command by itself, or all calls of a signed plan."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 

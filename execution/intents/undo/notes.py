@@ -1,7 +1,5 @@
 """Passes the values of an undo's preview on to `execution.core.plans.undo_notes`, with the means to mask them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from functools import partial

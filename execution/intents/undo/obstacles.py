@@ -1,7 +1,5 @@
 """Finds a call of a plan that stays, and that has changed an object which the undo of an earlier call needs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

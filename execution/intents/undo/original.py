@@ -4,8 +4,6 @@ Their digest is in the undo's frozen plan, which the approval covers. Undos of e
 a rollback, because its plan was signed before there was a result.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import replace

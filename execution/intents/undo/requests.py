@@ -1,7 +1,5 @@
 """Works out the proposals that undo a command, or the finished calls of a plan. Nothing is written."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

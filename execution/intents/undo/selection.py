@@ -4,8 +4,6 @@ The time of each write decides. If two tools of a wrapped server changed one obj
 someone's edit. Of an intent that is checked only by its lookups, only the last command on each object is undone.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Reads, for an audit, what has become of the values that a call wrote. These are the reads that guard its undo."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Protocol, runtime_checkable
 

@@ -4,8 +4,6 @@ The plan's start grants nothing. `execution.engine.approval.rule_approval` decid
 and this module only adds reasons to refuse: the plan was stopped, or the call is not the one that was previewed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import Final

@@ -4,8 +4,6 @@ Each call is planned as it would be at its turn, and judged by the code that wil
 a wrong forecast only means that a call waits for a person in the middle of the plan.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Finds the later commands that wrote the same fields as the changes that are being undone."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set

@@ -4,8 +4,6 @@ Each candidate is previewed as if the ones before it had been undone. One that s
 plan with it, on which other previews have built. So the previews are repeated until a pass finds nothing new.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial

@@ -4,8 +4,6 @@ Admissions that defer their writes run side by side, so each may have read a cou
 The server therefore checks these limits again just before the commit, under the lock of the tenant's counters.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Final
 

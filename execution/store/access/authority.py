@@ -8,8 +8,6 @@ root), `revoked:token:ISS JTI`, `revoked:decision:D`, `revoked:agent:A`, `revoke
 `revoked:tenant:T`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import astuple, dataclass, fields
 from enum import StrEnum

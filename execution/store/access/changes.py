@@ -1,7 +1,5 @@
 """The audit trail of changes to people, passkeys and rights, and the access with which the next change is compared."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from typing import Final

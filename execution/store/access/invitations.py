@@ -1,7 +1,5 @@
 """Carries a new passkey from the console to the person who sent the invitation. These rows grant nothing."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from sqlalchemy import Connection, delete, insert, select, update

@@ -1,7 +1,5 @@
 """Finds what a person's agents were given, and records the removal of people."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 from typing import Final

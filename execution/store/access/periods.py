@@ -1,7 +1,5 @@
 """Selects the operators' actions and the changes of access within a period."""
 
-from __future__ import annotations
-
 from sqlalchemy import Connection, select
 
 from execution.store.access.changes import AccessChange

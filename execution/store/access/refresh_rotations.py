@@ -1,7 +1,5 @@
 """Remembers a connector's recent refreshes, so that any issuer can answer a repeated one."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 
 from sqlalchemy import Connection, delete, insert, select

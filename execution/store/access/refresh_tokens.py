@@ -1,7 +1,5 @@
 """Stores the hash of each connector's current refresh token, which makes codes and refresh tokens single-use."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy import Connection, bindparam, select, update

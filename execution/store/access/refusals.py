@@ -1,7 +1,5 @@
 """Records the gateway's refusals: caller, intent, target and code, but never content."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 
 from sqlalchemy import Connection, delete, func, insert, select

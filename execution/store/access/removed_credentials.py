@@ -3,8 +3,6 @@
 These records only take access away, so it is safe to believe them although the journal is no source of authority.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Follows an agent's access through its renewals."""
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

@@ -3,8 +3,6 @@
 A replay means that an agent wants more than it was granted, or that someone else used its token first.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 from typing import Final
 

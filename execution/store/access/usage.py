@@ -4,8 +4,6 @@ Admission increments one row, so a check takes constant time. `open_most` is an 
 a command ends; commands are recounted only when it reaches the quota.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

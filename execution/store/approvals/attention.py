@@ -1,7 +1,5 @@
 """Queries for the console's inbox, and for what happened while a proposal waited."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, bindparam, exists, func, or_, select

@@ -1,7 +1,5 @@
 """Reads until when each waiting proposal can be approved, and which ones were approved before."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, and_, bindparam, case, exists, select

@@ -1,7 +1,5 @@
 """Finds the deletions that one person or a rule has approved for an agent."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Final

@@ -4,8 +4,6 @@ This is derived from each command's ending and events, so no cause of an ending 
 row cannot tell: voiding it overwrites its time, and a rejection its names.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection

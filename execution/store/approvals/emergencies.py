@@ -1,7 +1,5 @@
 """Emergency approvals, which stay open until a colleague has reviewed them."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 from typing import Final
 

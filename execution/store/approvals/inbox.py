@@ -1,7 +1,5 @@
 """Stores each external report once, permanently. `execution.admin.inbox` evaluates the reports."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 from typing import Any
 

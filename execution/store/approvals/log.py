@@ -1,7 +1,5 @@
 """Lists the approval requests that a person or a rule has decided."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from sqlalchemy import Connection, case, func, select

@@ -3,8 +3,6 @@
 Writers need `LOCKS`, or a transaction that runs alone.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass, fields
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Stores reviews of external objects that belong to no command."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 A group shares its agent, decision, site, intent, and the kind of approval or review.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from typing import Any, Final

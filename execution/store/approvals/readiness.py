@@ -1,7 +1,5 @@
 """Finds the recent writes that workers check on, and loads what they observed. Observations are erasable documents."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final, NamedTuple

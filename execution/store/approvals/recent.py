@@ -1,7 +1,5 @@
 """Limits a query to the newest commands, so that its cost does not grow with the journal."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy import ColumnElement, select

@@ -11,8 +11,6 @@ Once there are enough corrections, they are stored. A rollback or a crash only l
 A counter that is updated when a command ends would make every such commit wait for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal

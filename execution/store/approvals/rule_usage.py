@@ -7,8 +7,6 @@ An approval counts from when it is given until one period after its command ends
 period contains more than one budget, however long a command was delayed.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from sqlalchemy import (

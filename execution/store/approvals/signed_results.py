@@ -1,7 +1,5 @@
 """Reads what the checks of waiting calls have found, without loading their sagas."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final

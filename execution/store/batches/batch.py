@@ -5,8 +5,6 @@ No result is delivered before the commit. If the commit is not confirmed, every 
 Durable commits are the main cost. An async driver with one commit for each event had a fifteenth of the throughput.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 

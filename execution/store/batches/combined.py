@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (only compiled statements are interpolated)
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Sequence
 from functools import lru_cache
 from typing import Any, Final

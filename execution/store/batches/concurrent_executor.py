@@ -7,8 +7,6 @@ their order. A function that must run alone follows all earlier units and functi
 A function runs alone unless it names its locks, so that code written for SQLite's single writer stays correct.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ Both executors collect the jobs submitted in one loop iteration, so tasks that b
 loop is notified once per batch.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque

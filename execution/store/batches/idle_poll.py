@@ -3,8 +3,6 @@
 The first write by any process ends the pause, so an idle installation reacts as quickly as a busy one.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ Consecutive units are written with grouped statements. If that fails, each is re
 conflicting one fails. A function always has its own savepoint.
 """
 
-from __future__ import annotations
-
 from asyncio import Future
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ are sent as one statement, and the functions continue. So a list and a single pa
 statements depends on which branches the items take, and not on how many items take them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """Logs an outage of the journal once for each process, however many of its loops and requests fail."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Hashable
 from typing import Final

@@ -12,8 +12,6 @@ A batch of reads whose queries are known in advance takes one round trip, which 
 Waiting for the network is the main cost. Stored procedures would save it too, but would duplicate the checks in SQL.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Sequence
 from contextlib import suppress

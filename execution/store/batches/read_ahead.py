@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (only fixed statements are interpolated)
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress

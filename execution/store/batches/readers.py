@@ -3,8 +3,6 @@
 SQLite is read through aiosqlite. PostgreSQL is read on threads, whose connections keep their prepared statements.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

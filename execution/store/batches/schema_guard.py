@@ -5,8 +5,6 @@ all writes, so the process takes no new work and sends nothing. It may still rec
 has sent, whose outcome would otherwise be unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 from weakref import WeakKeyDictionary

@@ -1,7 +1,5 @@
 """Stores operator actions with their signatures. Signed fields never change."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Finds the approval that lists an article's added steps: its own, or that of the plan of which it is a call."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

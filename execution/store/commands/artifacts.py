@@ -4,8 +4,6 @@ Erasing removes the bytes and keeps the row. The journal refers only to hashes, 
 content also leaves a row without bytes, but has no erasure time.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection
 from dataclasses import dataclass

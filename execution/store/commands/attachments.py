@@ -1,7 +1,5 @@
 """Stores a command's erasable documents as artifacts, and lists which of them belong to which command."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from typing import Any, Final

@@ -4,8 +4,6 @@ Only calls that can be repeated without `repeat_of` need this. The record is an 
 a restart keeps it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -4,8 +4,6 @@ A page is one range of the index of due times, with a few index lookups for each
 on the commands that have ended, or on those that were due before its start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import lru_cache
 from typing import Any, Final, NamedTuple

@@ -3,8 +3,6 @@
 A file expires, unless an unfinished command needs it or its bytes are also stored for another purpose.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """Reads the documents of a group, and the results of its calls."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection

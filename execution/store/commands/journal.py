@@ -5,8 +5,6 @@ truncation. Only an exported checkpoint reveals that both were rewritten; `leaf_
 archived chain continues from the hash of its last archived event.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Leaves are packed in blocks of 256 positions. Each takes 33 bytes: its offset in the block, then its hash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import groupby

@@ -3,8 +3,6 @@
 A plan has a row for each of its calls. A command from before schema 0020 has a placeholder until it has been read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

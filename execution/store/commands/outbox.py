@@ -4,8 +4,6 @@ Unsent rows are selected by `sent_at_ms IS NULL`. A cursor on the ID would skip 
 out of order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Final

@@ -7,8 +7,6 @@ Notes hold no content, so erasure and archiving need not know them.
 A receiver is paused while one of its notes waits for a retry with the code `RETRY_AFTER`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Final

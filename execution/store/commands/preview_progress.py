@@ -1,7 +1,5 @@
 """How far a slow preview has come. Only statuses read it, and no decision depends on it."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Loads what a command read when it asked a person for approval. After a restore, that predates any lost write."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Queries the command registry. Every function reads in the transaction of the connection it is given."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, fields
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Finds commands by their request ID, and by their values if a request ID is part of their key."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final, NamedTuple
 

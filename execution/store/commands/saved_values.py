@@ -1,7 +1,5 @@
 """Loads and expires what a command read just before and just after its write. Both are erasable attachments."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Collection, Mapping

@@ -7,8 +7,6 @@ integer for each bucket, so a search reads only the buckets of its own fragments
 Every search reads the rows that are in no block, so results never depend on a worker.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Narrows a list of commands to those whose row in `search_texts` may match. The caller checks each of them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Records each site's last scheduled publication, so that all workers together release a backlog one at a time."""
 
-from __future__ import annotations
-
 from sqlalchemy import Connection, and_, select, update
 
 from execution.core.unit_of_work import PublicationSpacing

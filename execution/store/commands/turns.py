@@ -15,8 +15,6 @@ nothing. It keeps its turn if one of its requests may have arrived.
 An added step that waits for its article's post holds up nothing, because that wait can last for a day.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection
 from dataclasses import dataclass

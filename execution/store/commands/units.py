@@ -13,8 +13,6 @@ exclusively. (SQLite has one writer at a time, to the same effect.) A revocation
 which then sees it, or after the attempt has been journaled. It cannot commit in between.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain

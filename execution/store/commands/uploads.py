@@ -4,8 +4,6 @@ Every use of an artifact changes its timestamp. An artifact that still has the t
 therefore exists only because of uploads: other agents cannot refer to it, and it can expire.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from typing import Final

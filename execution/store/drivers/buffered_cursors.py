@@ -4,8 +4,6 @@ A query whose rows were only partly fetched keeps its snapshot beyond a ROLLBACK
 then miss newer commits, such as a revocation.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterator
 from itertools import islice

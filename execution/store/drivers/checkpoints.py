@@ -5,8 +5,6 @@ checkpoints would not prevent that, because other processes commit. So automatic
 checkpoint runs while a second connection holds the write lock.
 """
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import time

@@ -10,8 +10,6 @@ On SQLite:
 * Another application's database is rejected before the switch to WAL, which would modify it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sqlite3

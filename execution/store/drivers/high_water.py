@@ -6,8 +6,6 @@ commit, and one with the same counter has all earlier ones. Unlike a journal pos
 by new writes, because no other home raises it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -19,8 +19,6 @@ Aurora need the roll call. A logical replica, `pg_repack` of `host_marks`, and a
 Remit has connected all look like a restore.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -1,7 +1,5 @@
 """Translates the parameters of a PostgreSQL URL for libpq, without weakening what they say about TLS."""
 
-from __future__ import annotations
-
 import os
 import re
 import ssl

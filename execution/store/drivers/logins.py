@@ -4,8 +4,6 @@ The login that last worked is tried first, so the file may be replaced before or
 login and the TLS settings are adopted. The server, database and schema stay, so a process never uses two journals.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable

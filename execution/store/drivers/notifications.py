@@ -4,8 +4,6 @@ A process sends and listens on one extra connection. NOTIFY holds a server-wide 
 committed, so sending it in a journal transaction would serialize the disk flushes of all processes.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -3,8 +3,6 @@
 The journal is in the first existing schema of the search path. Later ones may hold tables with the same names.
 """
 
-from __future__ import annotations
-
 from sqlalchemy import Connection, text
 
 from execution.store.drivers.engine import ANOTHER

@@ -4,8 +4,6 @@ A statement whose result nobody needs, such as BEGIN, is queued, and travels in 
 statement that is executed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from typing import Any, Final, Self

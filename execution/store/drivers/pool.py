@@ -5,8 +5,6 @@ an additional connection is kept only while a few remain for other processes, su
 cannot get a new connection waits for one that its process already has.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque

@@ -5,8 +5,6 @@
 * Values behave as on SQLite: text sorts by code point and may contain NUL, and a sum of integers is an integer.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Tells an outage of PostgreSQL, which ends by itself, from a fault in the settings, which an operator must correct."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import threading

@@ -4,8 +4,6 @@ psycopg's own pipeline makes a cursor and several system calls for each statemen
 and most of a worker's statements are small.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Sequence
 from dataclasses import dataclass

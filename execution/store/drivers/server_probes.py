@@ -12,8 +12,6 @@ What each refusal hides:
 * `CLUSTER_ID`: a dump loaded into another cluster that gives it the same object and transaction IDs.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Final
 from weakref import WeakKeyDictionary

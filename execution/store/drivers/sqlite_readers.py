@@ -4,8 +4,6 @@ A switch to aiosqlite's thread costs more than a query does. So a whole function
 ROLLBACK, just as it runs on a reader's thread on PostgreSQL.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable
 from contextlib import suppress

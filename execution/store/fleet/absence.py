@@ -1,7 +1,5 @@
 """Decides whether no worker is running. Statuses, reads, the console, `remit doctor` and the metrics all ask here."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

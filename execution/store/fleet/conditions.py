@@ -3,8 +3,6 @@
 Writers need `LOCKS`.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass, replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Copies of the files in `intent-versions/`. They are untrusted until `server.intents.sharing` has verified them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Finds the steps that are waiting for an unavailable system."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, bindparam, func, literal_column, select

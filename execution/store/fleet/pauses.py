@@ -1,7 +1,5 @@
 """Shares pauses of external systems between workers. A pause is advisory; the fence does not enforce it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Records when each periodic job last ran and its result, so that only one worker runs it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -3,8 +3,6 @@
 Writers need `LOCKS`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """The list of running workers. It is informational: leases decide who runs a command."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass

@@ -7,8 +7,6 @@ A saga is copied first and removed only if it has not changed since. A crash in 
 the next run overwrites the copy.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 On PostgreSQL, an event that becomes visible out of order is not counted, so the figures are approximate.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Mapping

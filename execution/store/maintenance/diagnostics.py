@@ -4,8 +4,6 @@
 a passive WAL checkpoint.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress

@@ -1,7 +1,5 @@
 """Reads which access has ended from a journal of any released schema, and ends it in another journal."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 

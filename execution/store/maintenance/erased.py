@@ -4,8 +4,6 @@
 backup. With PostgreSQL every home keeps the list, and the table `erasures` carries new entries between them.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Work on a SQLite journal that no other process may have open."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from pathlib import Path

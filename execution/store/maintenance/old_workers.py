@@ -1,7 +1,5 @@
 """Finds the workers that a migration would take the schema from."""
 
-from __future__ import annotations
-
 from sqlalchemy import Connection, inspect
 
 from execution.store.fleet.workers import Heartbeat, live_workers

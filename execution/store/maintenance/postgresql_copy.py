@@ -5,8 +5,6 @@ The copy reads in one read-only transaction, a page at a time, so it blocks no w
 
 # ruff: noqa: S608 (only the schema's own names are interpolated)
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager

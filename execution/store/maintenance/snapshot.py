@@ -1,7 +1,5 @@
 """Copies a SQLite file while other processes write to it."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing, suppress
 from pathlib import Path

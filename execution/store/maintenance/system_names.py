@@ -1,7 +1,5 @@
 """Lists the systems that a journal of any schema has a trace of."""
 
-from __future__ import annotations
-
 from sqlalchemy import Connection, inspect, select
 
 from execution.store import schema

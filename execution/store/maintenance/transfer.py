@@ -9,8 +9,6 @@ There are three commits, and at no point can both journals be opened:
 After an interruption before the second commit, the source may have been used, so the copy is made again.
 """
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Runs migrations on the connection that `execution.store.migrate` provides."""
 
-from __future__ import annotations
-
 from alembic import context
 
 from execution.store.schema import METADATA

@@ -1,7 +1,5 @@
 """Finds which agents have commands, and the requests to undo their work."""
 
-from __future__ import annotations
-
 from sqlalchemy import Connection, func, select
 
 from capabilities.resources import AGENT_PREFIX

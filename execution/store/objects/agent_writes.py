@@ -1,7 +1,5 @@
 """Finds the commands of an agent that sent a write in a period."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from sqlalchemy import Connection, Select, and_, case, func, or_, select

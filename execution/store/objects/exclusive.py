@@ -6,8 +6,6 @@ is freed when the command has ended and its writes are settled. A command that h
 The order of the waiters follows from rows that exist anyway, so a crash leaves no queue to repair.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final

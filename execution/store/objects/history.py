@@ -3,8 +3,6 @@
 Conditions of partial indexes are written as constants, because a planner cannot match a parameter against them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from heapq import nlargest
 from typing import Any, Final

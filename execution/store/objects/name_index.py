@@ -4,8 +4,6 @@
 primary key. `document` refers to the command's erasable document, so erasure finds its entries.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """Finds IDs by prefix or by trace."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy import Connection, Text, literal_column, select

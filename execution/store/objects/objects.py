@@ -1,7 +1,5 @@
 """Queries the business objects, such as articles, that commands refer to."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from sqlalchemy import Connection, select

@@ -1,7 +1,5 @@
 """Loads what an agent's own writes have done to the values of a system."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

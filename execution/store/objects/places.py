@@ -1,7 +1,5 @@
 """Lists the places in which an intent has had commands."""
 
-from __future__ import annotations
-
 from sqlalchemy import Connection, select
 
 from execution.store.commands.registry import C

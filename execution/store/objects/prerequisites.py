@@ -1,7 +1,5 @@
 """Finds the earlier proposals that a file call or a plan depends on, and that have not succeeded."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy import Connection, or_, select

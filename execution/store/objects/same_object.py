@@ -1,7 +1,5 @@
 """Finds the other commands that are about to change a command's objects, or have changed them since."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from functools import cache
 from typing import Any, Final

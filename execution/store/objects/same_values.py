@@ -1,7 +1,5 @@
 """Relates the commands that make the same call for different requests."""
 
-from __future__ import annotations
-
 from sqlalchemy import Connection
 
 from execution.core.calls.requests import NORMAL_KEYS, VALUES_KEYS

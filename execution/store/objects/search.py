@@ -1,7 +1,5 @@
 """Registry queries for search and system health. Their cost does not grow with the number of finished commands."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

@@ -4,8 +4,6 @@ A row holds only what the journal can still read. It changes in the transaction 
 command's arguments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

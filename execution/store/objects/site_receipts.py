@@ -1,7 +1,5 @@
 """Finds what the latest writes to a site's articles recorded in their receipts, at a bounded cost."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

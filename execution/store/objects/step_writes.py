@@ -1,7 +1,5 @@
 """Finds the writes that added steps have sent to a system."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Queries about commands that were stopped after their pivot, by a person or because it landed late."""
 
-from __future__ import annotations
-
 from execution.core.calls.late_pivots import has_pivot_landed_late
 from execution.core.command import Command, SagaState
 from execution.core.saga_outcome import StepOutcome, command_outcome

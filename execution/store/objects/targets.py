@@ -3,8 +3,6 @@
 A root's `external_resource_id` holds the hash of the target that its intent names.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy import ColumnElement, Connection, ScalarSelect, Text, and_, bindparam, func, literal_column, or_, select

@@ -1,7 +1,5 @@
 """Queries about one agent's earlier calls of a wrapped tool, which decide whether a rule may approve the next."""
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds the undo of a command, and the later commands that stand in its way."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 

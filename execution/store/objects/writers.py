@@ -4,8 +4,6 @@ The fence of each such write adds it to the index of names, under the digests of
 before the system can have it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Looks back at what an agent has read of a system."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Keeps the digests that guard writes after a read's result was erased. `core.stale_reads.digests` makes them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final
 

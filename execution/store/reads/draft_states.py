@@ -3,8 +3,6 @@
 It is a finished row among the reads, so that it expires and is purged like one. An ordinary draft has none.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy import Connection, delete

@@ -3,8 +3,6 @@
 A file is not part of its read's result, so no agent gets it. Writers hold the locks of `reads`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final, NamedTuple
 

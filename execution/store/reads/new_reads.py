@@ -1,7 +1,5 @@
 """Tells whether a call follows its refusal for a stale read in the way that the refusal asked for."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

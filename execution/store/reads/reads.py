@@ -6,8 +6,6 @@ A read has no effect, so it is never retried or deduplicated. One that is unfini
 or not a process lived to record that.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection, Mapping, Sequence

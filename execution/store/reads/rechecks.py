@@ -4,8 +4,6 @@ A request is a row among the reads, so that it is claimed, timed out and purged 
 and it stores only whether the value has changed and, for a plan, at which call.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any, Final
 

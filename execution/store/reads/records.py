@@ -1,7 +1,5 @@
 """Searches and erases what is kept of reads, for operators."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass

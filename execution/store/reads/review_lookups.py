@@ -3,8 +3,6 @@
 A request is a recheck (`rechecks`) whose argument is the review. Its result has each step's verdict, and no value.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

@@ -4,8 +4,6 @@ A request is a recheck (`rechecks`) with arguments. It belongs to the agent, so 
 Its result says yes, no or nothing for each command, and never holds a value.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import Final

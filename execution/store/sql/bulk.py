@@ -5,8 +5,6 @@ Each table's rows travel as one JSON array, so the statement's text does not dep
 
 # ruff: noqa: S608 (only names from the schema are interpolated)
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache

@@ -7,8 +7,6 @@ once. On SQLite, and in any other batch, these functions execute at once.
 A job cannot read its own deferred writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Translates database driver errors into store errors that are either temporary or need an operator."""
 
-from __future__ import annotations
-
 import os
 import re
 import sqlite3

@@ -10,8 +10,6 @@ A batch takes its locks when it begins, always in this order, and holds them unt
    never held while the server waits for this process.
 """
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections.abc import Collection, Iterable, Sequence

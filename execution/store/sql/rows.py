@@ -1,7 +1,5 @@
 """Maps database rows to dataclasses and back. Mappings are built at import, so calls use no reflection."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import fields
 from enum import StrEnum

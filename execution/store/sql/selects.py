@@ -1,7 +1,5 @@
 """Turns SQLAlchemy's SELECT into a statement for the driver, and the driver's rows into a result."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

@@ -5,8 +5,6 @@ statements are therefore compiled once per dialect, with SQLite's `IN` lists pad
 still raised as SQLAlchemy errors. The cursor does not begin a transaction, so the caller must.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tells whether an edit still makes the same change, although other parts of its text have changed."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Recognizes a new text that was made from a shortened read of a longer one."""
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Long lines are wrapped, never cut. They wrap after a sentence or before a tag, s
 same way and is not reported as changed. Only a newline ends a line.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Says whether a new text loses much of the old one, which a count of changed files would hide."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

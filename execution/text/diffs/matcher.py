@@ -3,8 +3,6 @@
 Signed diffs depend on which of several equally good matches is chosen, so another algorithm would not do.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from difflib import Match, SequenceMatcher

@@ -1,7 +1,5 @@
 """Finds the texts that differ between two JSON values, however deep they are."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ Each line of a text gets its own line, after its field's name. That prefix also 
 The members of a list have no commas, because removing the last one would otherwise change its neighbour.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

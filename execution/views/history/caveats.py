@@ -1,7 +1,5 @@
 """Says when the values that were approved may not be what was written."""
 
-from __future__ import annotations
-
 from execution.core.calls.batches import shortfall_of
 from execution.core.command import SagaState
 from execution.proposal import CommandView

@@ -3,8 +3,6 @@
 A search may spell a binary key as `0a1b`, `0x0a1b`, `x'0a1b'` or a UUID. A moved file has both its names.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

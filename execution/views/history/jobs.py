@@ -1,7 +1,5 @@
 """Finds jobs: single commands and whole plans. A job includes a plan's calls and an article's added steps."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.command import Command, SagaState, parse_params

@@ -1,7 +1,5 @@
 """Finds the writes of an object by its name, in the index and among the commands that the index still lacks."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Collection, Sequence

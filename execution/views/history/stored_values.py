@@ -1,7 +1,5 @@
 """Gives a command's objects the values that the system stored, in place of what their page showed for them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

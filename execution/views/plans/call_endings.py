@@ -1,7 +1,5 @@
 """Words what has become of each call of a plan, for its status, its page and its reviews."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from itertools import groupby
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Whether the calls of a finished plan were verified, and whether their effects still stand."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The status of a plan: which calls ran, which were undone, and what it is waiting for."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final

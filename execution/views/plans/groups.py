@@ -3,8 +3,6 @@
 What is shown comes from the documents that the approval request names by hash, so it is what a signature covers.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

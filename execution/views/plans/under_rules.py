@@ -1,7 +1,5 @@
 """What a person is told before or after stopping a plan that approval rules started."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.command import SagaState

@@ -1,7 +1,5 @@
 """What the finished undos of an agent's work have measured to be still different, once for each cause."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

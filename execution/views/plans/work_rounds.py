@@ -1,7 +1,5 @@
 """What each undo of an agent's work has left. A night takes several rounds if it is too large, or if a run stops."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Sums up the changes of many commands by system and table."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence

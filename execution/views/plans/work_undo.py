@@ -3,8 +3,6 @@
 It has values that other people wrote, so no agent gets it.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

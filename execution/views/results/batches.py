@@ -1,7 +1,5 @@
 """The status of a write in batches: how far it has come, how long it has left, and why it stopped."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Sums up lists of changes without naming any object."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from itertools import chain

@@ -1,7 +1,5 @@
 """The parts of a status that only the call of a connector has. Its preview and its write are exact."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

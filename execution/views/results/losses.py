@@ -1,7 +1,5 @@
 """The status of a command whose write, or whose undo, its system has lost."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

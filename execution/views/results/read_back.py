@@ -1,7 +1,5 @@
 """Reports what the reads around a write have found: a possible loss before it, or other values after it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final

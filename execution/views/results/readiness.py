@@ -1,7 +1,5 @@
 """Says in a status whether a stored write became ready, is stuck or was reverted, and what a plan waits for."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final

@@ -3,8 +3,6 @@
 All of it is untrusted text. It gets its own fields and never becomes part of Remit's sentences.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Finds how much of a command its undos have reversed."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from execution.core.calls.batches import has_left_some_for_later

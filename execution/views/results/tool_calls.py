@@ -1,7 +1,5 @@
 """The parts of a status that only a wrapped tool's call has."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Final

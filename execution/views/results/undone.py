@@ -1,7 +1,5 @@
 """The parts of a status that concern an undo: of the command that was undone, and of the undo itself."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final, Protocol, runtime_checkable

@@ -3,8 +3,6 @@
 Calls, changes in batches and undos are all judged here, and a plan is verified if each of its calls is.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from execution.core.calls.batches import shortfall_of

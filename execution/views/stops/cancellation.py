@@ -1,7 +1,5 @@
 """Says who cancelled a command and why. The reason is for people, so it is not part of an agent's status."""
 
-from __future__ import annotations
-
 import json
 
 from execution.core.calls.batches import has_stopped_early

@@ -1,7 +1,5 @@
 """The status of a proposal that an approver sent back for changes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

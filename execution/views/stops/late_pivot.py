@@ -1,7 +1,5 @@
 """The status of a command whose pivot took effect after it was given up."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

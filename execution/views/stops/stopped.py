@@ -1,7 +1,5 @@
 """Describes a saga that a person stops after its pivot: what stays, and what is left out."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

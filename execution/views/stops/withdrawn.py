@@ -1,7 +1,5 @@
 """The status of a proposal that its agent has withdrawn. That holds at once, also before a worker has ended it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from execution.core.agent_withdrawal import was_approved

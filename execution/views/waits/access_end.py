@@ -1,7 +1,5 @@
 """Says when an agent's access needs a renewal."""
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

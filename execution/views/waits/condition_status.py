@@ -1,7 +1,5 @@
 """The status of a command that waits for its system, or that Remit gave up while the system was unavailable."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

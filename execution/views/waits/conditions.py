@@ -1,7 +1,5 @@
 """Words a system's condition. Agents, the inbox, alerts and `remit doctor` all use these sentences."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The status of a command that cannot go on because no worker is running."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

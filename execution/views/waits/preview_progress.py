@@ -1,7 +1,5 @@
 """Says in a status that Remit is still reading, and how far it has come."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from execution.core.command import SagaState

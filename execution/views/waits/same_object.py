@@ -1,7 +1,5 @@
 """What a status and an approval screen say about other commands on the same object."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """What will keep an approved change from running at its scheduled time, as far as that is known beforehand."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from execution.catalog import Catalog

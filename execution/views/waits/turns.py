@@ -1,7 +1,5 @@
 """The status of a call that waits for its turn, or that is held because an earlier call did not succeed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

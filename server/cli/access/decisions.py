@@ -1,7 +1,5 @@
 """`remit access`: manages decisions, the signed records of what an agent may propose, how often and until when."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace

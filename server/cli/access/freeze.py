@@ -1,7 +1,5 @@
 """`remit freeze`, `hold` and `resume`: pauses writes globally, for one scope or for one command."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Annotated
 

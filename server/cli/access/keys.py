@@ -1,7 +1,5 @@
 """`remit keys`: lists, rotates and retires token signing keys, and creates operator keys."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final
 

@@ -1,7 +1,5 @@
 """The options --read-only, --table and --until, which people, sign-on groups, bots and tokens share."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, Annotated, Final
 

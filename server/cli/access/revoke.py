@@ -1,7 +1,5 @@
 """`remit revoke`, `reinstate` and `reauthorize`: removes, restores and renews authorization."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Final
 

@@ -1,7 +1,5 @@
 """`remit token`: issues, inspects and revokes the short-lived tokens that let agents make proposals."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

@@ -1,7 +1,5 @@
 """Reduces a change of many rows to about a screen of a terminal. It counts what it omits, and `--full` shows that."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The options of `remit approve` that sign rules along with the approval."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ An approval signs one content hash with an operator's key, after the change has 
 automatically only on a terminal, so that a script cannot approve by accident.
 """
 
-from __future__ import annotations
-
 import shlex
 from functools import partial
 from pathlib import Path

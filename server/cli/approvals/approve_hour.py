@@ -1,7 +1,5 @@
 """`remit approve --allow-hour`: signs a rule for each server of the approved call or plan."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`remit approve --allow-similar`: signs a rule for calls like the approved one, with the console's defaults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -5,8 +5,6 @@ arrived after the list was shown is not approved. Proposals with details a list 
 or removed text, must be approved one at a time. The usual rules on who may approve apply to each.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """One call in a terminal: which object, what changes, how to recognize the object, and then the agent's arguments."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping, Sequence

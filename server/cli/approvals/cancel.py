@@ -1,7 +1,5 @@
 """`remit cancel`: rolls a command back before its pivot, or stops it after the pivot and keeps what is done."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import typer

@@ -1,7 +1,5 @@
 """Shows an approver at a terminal how the change ended, if it ends soon."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

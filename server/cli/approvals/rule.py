@@ -1,7 +1,5 @@
 """`remit rule`: adds, lists and revokes approval rules."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -3,8 +3,6 @@
 Every signed field is shown. Digests, IDs and most of a long list of rows appear only with `--full`.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """`remit backup`: a checked copy of a home and its journal."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Iterator

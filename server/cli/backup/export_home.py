@@ -1,7 +1,5 @@
 """`remit export-home`: creates the home of a gateway, worker, console or issuer."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated, Literal

@@ -1,7 +1,5 @@
 """Lets a backup or restore delete its plain-text files when it is told to stop."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Iterator

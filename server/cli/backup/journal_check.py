@@ -1,7 +1,5 @@
 """Checks the journal of a backup, when it is made and when it is restored."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`remit confirm-move` and `move-to-postgresql`: moves the journal to another disk, machine or database."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Annotated
 

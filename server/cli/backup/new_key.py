@@ -1,7 +1,5 @@
 """Shows a new recovery key at a terminal, and turns encryption on once the person has saved it."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """`remit restore`: makes a home from a backup, and says what is left to do."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Annotated, Any, Final

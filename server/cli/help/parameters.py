@@ -3,8 +3,6 @@
 --days NUMBER   Days until new access expires. At most 365. Default: 30.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 

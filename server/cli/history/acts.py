@@ -1,7 +1,5 @@
 """`remit acts`: lists signed operator actions."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer

@@ -1,7 +1,5 @@
 """`remit approvals`: lists or exports who approved what."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, Annotated
 

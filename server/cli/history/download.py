@@ -1,7 +1,5 @@
 """`remit download`: saves a file that an agent has exported."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated

@@ -1,7 +1,5 @@
 """`remit history`: finds who changed a row, a file or another object."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Formats the tables of `remit ls`. Similar approvals and reviews are grouped into one row."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict

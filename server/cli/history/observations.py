@@ -1,7 +1,5 @@
 """The part of `remit status` that shows what the read of a pair saw change."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

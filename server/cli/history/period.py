@@ -1,7 +1,5 @@
 """`remit history --since`: prints the summary of a period."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """`remit reads`: lists what agents have read."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """`remit status`, `ls`, `why` and `journal`: reports read from the journal, without contacting external systems."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import asdict, replace

@@ -4,8 +4,6 @@ One command is shown as a live table on a terminal, and otherwise as a line for 
 and `--all` show the journal's events. With `--json`, every event is a JSON document.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

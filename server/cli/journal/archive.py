@@ -1,7 +1,5 @@
 """`remit archive`: archives and restores old commands."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated
 
 import typer

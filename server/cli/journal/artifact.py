@@ -1,7 +1,5 @@
 """`remit artifact`: stores content by hash, so that an agent can pass a reference instead of the content."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

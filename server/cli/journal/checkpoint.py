@@ -1,7 +1,5 @@
 """`remit checkpoint`: signs the journal's state and creates proofs that a third party can verify."""
 
-from __future__ import annotations
-
 import json
 from contextlib import nullcontext
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`remit give`: hands a CSV or XLSX file to an agent."""
 
-from __future__ import annotations
-
 import hashlib
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated

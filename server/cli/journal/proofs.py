@@ -1,7 +1,5 @@
 """`remit verify`, `simulate` and `prove`: commands that check Remit's guarantees."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path

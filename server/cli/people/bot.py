@@ -1,7 +1,5 @@
 """`remit bot`: gives a program, such as a CI job, its own access."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Annotated, Any, Final
 

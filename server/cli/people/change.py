@@ -1,7 +1,5 @@
 """`remit people set`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """`remit people emergency`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """`remit people invite`."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from typing import TYPE_CHECKING, Annotated, Any, Final
 

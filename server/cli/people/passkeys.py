@@ -1,7 +1,5 @@
 """The forms of `remit people` that add, list and remove passkeys."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Annotated, Any, Final
 

@@ -1,7 +1,5 @@
 """`remit people`: manages who approves and who uses agents. Each command has its own module."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import typer

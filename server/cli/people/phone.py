@@ -1,7 +1,5 @@
 """`remit people add-phone`: gives the console an HTTPS address, sends alerts to a phone, and enrolls its passkey."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

@@ -1,7 +1,5 @@
 """`remit people rules`."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal
 
 import typer

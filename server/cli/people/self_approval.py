@@ -1,7 +1,5 @@
 """`remit people self-approval`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated
 
 import typer

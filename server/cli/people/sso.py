@@ -1,7 +1,5 @@
 """`remit sso`: configures single sign-on and confirms approvers."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import asdict
 from pathlib import Path

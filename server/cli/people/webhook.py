@@ -1,7 +1,5 @@
 """`remit webhook`: gives an agent or a bot the URL at which it hears the outcomes of its commands."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any, Final

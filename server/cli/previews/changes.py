@@ -1,7 +1,5 @@
 """Shows in `remit preview` what a call would change."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """`remit preview` and `card`: dry runs, stored plans and workflow descriptions. They propose nothing."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path

@@ -4,8 +4,6 @@ The reviews are listed and counted by cause first. Each ruling is then submitted
 against the target system like any single ruling.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`remit reports`: records and lists outside reports about a command's effects. A report never triggers a write."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import TYPE_CHECKING, Annotated, Any
 

@@ -1,7 +1,5 @@
 """`remit move-site`: follows a WordPress site to another URL."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict
 from functools import partial

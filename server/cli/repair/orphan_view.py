@@ -1,7 +1,5 @@
 """Formats the review of an orphan: an external object that belongs to no command."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

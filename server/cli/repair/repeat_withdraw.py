@@ -1,7 +1,5 @@
 """`remit repeat` and `withdraw`: operator proposals, which need approval like any other."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """`remit review`: lists, shows, assigns and rules on problems that Remit cannot resolve automatically."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated, Any, Final
 

@@ -1,7 +1,5 @@
 """Formats a review for `remit review show`, as text or JSON."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """`remit undo`: proposes to reverse a finished command or plan, or an agent's work in a period."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import asdict
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`remit call`: sends one tool call to the running gateway as an agent or a bot, in place of an MCP client."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

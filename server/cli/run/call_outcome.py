@@ -1,7 +1,5 @@
 """Follows the command that `remit call --wait` has proposed, and gives its outcome as an exit code."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """Chooses the gateway and the token for `remit call`: those of a home, of a joined server, or the ones given."""
 
-from __future__ import annotations
-
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from pathlib import Path

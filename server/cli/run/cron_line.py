@@ -1,7 +1,5 @@
 """Builds the crontab line that makes a call once a day."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

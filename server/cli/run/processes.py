@@ -1,7 +1,5 @@
 """Long-running commands: `remit serve`, `connect`, `worker`, `issuer`, `console` and `sandbox`."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

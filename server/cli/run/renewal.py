@@ -4,8 +4,6 @@ The decision's ID is stored next to the token. A decision that has ended is neve
 restart or after its rows were deleted from the database. Only a renewal that an operator signed continues it.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The options of `remit up` and its service that say which approval rules apply."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated
 
 import typer

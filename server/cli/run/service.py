@@ -1,7 +1,5 @@
 """`remit service`: starts Remit at login."""
 
-from __future__ import annotations
-
 import os
 from itertools import pairwise
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`remit service` for a home that runs under its own Linux account."""
 
-from __future__ import annotations
-
 import os
 import platform
 import shlex

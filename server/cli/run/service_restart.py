@@ -1,7 +1,5 @@
 """What `remit service install` and `restart` share: check the home, migrate its journal, start, and wait."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass

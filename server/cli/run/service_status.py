@@ -1,7 +1,5 @@
 """`remit service status`: combines what the service manager knows with what `remit up` recorded."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

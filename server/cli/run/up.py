@@ -3,8 +3,6 @@
 This process loads the issuer key and the operator's key. The gateway, worker and console are separate processes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

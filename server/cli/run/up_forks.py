@@ -3,8 +3,6 @@
 These lists only affect speed and memory: a role imports whatever is missing from them when it needs it.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Tells the person who runs `remit up` what waits for them, in the terminal and on the desktop."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

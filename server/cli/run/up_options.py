@@ -1,7 +1,5 @@
 """The options of `remit up` and its service that shape an agent's tokens. A limit stays until an option lifts it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path

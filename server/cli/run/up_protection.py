@@ -1,7 +1,5 @@
 """What `remit up` does and says about the ways around Remit."""
 
-from __future__ import annotations
-
 import errno
 import platform
 import socket

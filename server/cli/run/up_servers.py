@@ -1,7 +1,5 @@
 """Lets `remit up` pick up wrapped servers that were added or edited after its first run."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """What `remit up` records and advises in a home that has a service."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """`remit workers`: lists the running workers."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The output of `remit audit`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final

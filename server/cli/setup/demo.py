@@ -1,7 +1,5 @@
 """`remit demo`: runs a command through a worker crash in a temporary home."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Literal
 

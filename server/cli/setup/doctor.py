@@ -1,7 +1,5 @@
 """`remit doctor`, `audit` and `clock`: checks of the installation, the external systems and the system clock."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from pathlib import Path

@@ -3,8 +3,6 @@
 The question comes before the setup changes anything, so that Ctrl-C at it cannot leave database logins without a home.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Annotated, Final

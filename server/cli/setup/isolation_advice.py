@@ -1,7 +1,5 @@
 """Says what to do before `remit service install --isolated`, wherever `remit doctor` recommends that command."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from pathlib import Path

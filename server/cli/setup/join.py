@@ -1,7 +1,5 @@
 """`remit join`: connects an MCP client on a person's computer to a shared server. It needs no home."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import re

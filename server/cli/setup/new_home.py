@@ -1,7 +1,5 @@
 """Keeps the keys of a real system out of sandboxes and projects, which people delete, archive and give to agents."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Chooses the notes that `remit upgrade` prints, and formats them as text and as JSON."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Iterator, Sequence

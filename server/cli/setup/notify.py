@@ -1,7 +1,5 @@
 """`remit notify test`: sends a test message to a notification list."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer

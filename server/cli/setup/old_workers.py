@@ -1,7 +1,5 @@
 """Warns before a migration if workers of the earlier release are still running."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from functools import partial

@@ -1,7 +1,5 @@
 """Asks before articles are archived in a public repository, where each has a branch before it is approved."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """`remit init`, `upgrade` and `migrate`: creates and upgrades a Remit home."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Connects a WordPress site to a new or existing home. Nothing is saved until every answer has been checked."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final

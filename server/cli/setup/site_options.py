@@ -1,7 +1,5 @@
 """The optional settings of `remit init --wordpress`, from its options or from a dialogue."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """What `remit init --wordpress` says about a site: its plugins, what will work, and what to do next."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Adds the upkeep connector for a site. Only setup does, because `remit up` grants new systems to its agent."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

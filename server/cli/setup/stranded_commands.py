@@ -1,7 +1,5 @@
 """Warns before a migration about commands that only the earlier release can finish."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from typing import Final

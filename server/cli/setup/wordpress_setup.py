@@ -1,7 +1,5 @@
 """The dialogue of `remit init --wordpress`: finds the site, asks for an account and tests it."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

@@ -1,7 +1,5 @@
 """Offers to allow Remit's tools in a client after a move, so that one write needs only one approval."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

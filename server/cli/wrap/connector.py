@@ -1,7 +1,5 @@
 """The steps of `remit wrap` that all connectors share: the question, saving, and the next command."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """`remit wrap NAME --database URL`: connects a database, and tells `remit unwrap` how to clean up."""
 
-from __future__ import annotations
-
 import asyncio
 import getpass
 import re

@@ -1,7 +1,5 @@
 """Asks the one question of a database's setup. It leads with what agents get, and shows the SQL on request."""
 
-from __future__ import annotations
-
 import re
 import sys
 import textwrap

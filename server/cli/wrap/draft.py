@@ -1,7 +1,5 @@
 """A server whose tools `remit wrap` has listed, from the suggested modes until its file is saved."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """`remit wrap --from`: wraps the servers of an MCP client, and replaces their entries with Remit's."""
 
-from __future__ import annotations
-
 import logging
 import os
 import shlex

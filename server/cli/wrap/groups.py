@@ -1,7 +1,5 @@
 """Asks which groups of a large API's operations to wrap, and says what each costs in an agent's context."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Groups the options in `remit wrap --help` by the kind of system to which they apply."""
 
-from __future__ import annotations
-
 from typing import Final
 
 CONNECTOR_OPTIONS: Final = {

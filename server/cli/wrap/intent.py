@@ -1,7 +1,5 @@
 """`remit intent new`, `check` and `test`: commands for the authors of intents. None of them opens the journal."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

@@ -1,7 +1,5 @@
 """`remit wrap NAME --kubernetes`: copies one context of the kubeconfig into the home."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The end of `remit wrap`: offers to start Remit at login, and names the next command."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`remit wrap NAME --maintenance` and `--maintainer LOGIN`: add the systems that maintain a PostgreSQL database."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path

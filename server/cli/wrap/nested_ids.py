@@ -1,7 +1,5 @@
 """Gives the tools of an API the nested IDs that an earlier release left out of their schemas."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Collection, Sequence
 

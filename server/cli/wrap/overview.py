@@ -1,7 +1,5 @@
 """Prints the table of the servers that `remit wrap` is about to save, with what is unusual about each."""
 
-from __future__ import annotations
-
 import sys
 import tomllib
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """Writes the pairs into a server's file, and says how to get more. A guess ends no approval rule unasked."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final

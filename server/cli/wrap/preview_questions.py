@@ -1,7 +1,5 @@
 """Asks what only the operator can know: which tools are reads, and which read shows a write. Enter chooses nothing."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Sequence

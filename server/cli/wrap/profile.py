@@ -1,7 +1,5 @@
 """Decides with the operator whether `remit wrap` writes a profile into a server's file."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

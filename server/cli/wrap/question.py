@@ -1,7 +1,5 @@
 """Asks the one question of `remit wrap`: the operator accepts the table, or names what to change."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Describes a read that setup offers for a group of writes, with what follows from choosing it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from server.setup.wrapping.pairing.fitting import Fit

@@ -1,7 +1,5 @@
 """Asks the operator to confirm what `remit wrap` found. The questions go to stderr, so that --json stays valid."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from typing import Any

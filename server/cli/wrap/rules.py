@@ -1,7 +1,5 @@
 """Finds the tools whose approval rules would end if `remit wrap` changed their tables."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field

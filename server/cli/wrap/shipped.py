@@ -1,7 +1,5 @@
 """`remit wrap NAME` for a system that Remit ships: collects its settings and credentials, and reports the result."""
 
-from __future__ import annotations
-
 import base64
 import getpass
 import json

@@ -1,7 +1,5 @@
 """`remit sign-in`: signs in to the hosted MCP servers of an intent."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Annotated

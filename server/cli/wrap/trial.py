@@ -1,7 +1,5 @@
 """Prints what `remit intent check --arguments` found: the reads, the approver's page and the undo."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

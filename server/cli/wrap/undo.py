@@ -3,8 +3,6 @@
 A guess from an API's description waits in the tool's `undo_guess`, so that it can be confirmed without the description.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final

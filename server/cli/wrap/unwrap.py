@@ -1,7 +1,5 @@
 """`remit unwrap`: takes servers out of Remit, and gives their entries back to the clients."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`remit wrap`: puts the tools of a server behind Remit."""
 
-from __future__ import annotations
-
 import logging
 import tomllib
 from collections.abc import Mapping, Sequence

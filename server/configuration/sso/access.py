@@ -4,8 +4,6 @@ Groups alone give the `use` role. They can only narrow what remit.toml lets a pe
 set `trust_approvers`. A person whom the provider no longer confirms has no role.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from pathlib import Path
 

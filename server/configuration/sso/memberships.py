@@ -4,8 +4,6 @@ The records are stored in the home, so write access to the journal cannot give a
 A record outlives its person, which is how a removed person's account is recognized.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress

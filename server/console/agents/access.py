@@ -1,7 +1,5 @@
 """Decides whose page a person may open."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from capabilities.revocation import RevocationKind, RevocationScope

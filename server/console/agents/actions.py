@@ -1,7 +1,5 @@
 """The two forms of an agent's page. Each prepares an action, which the person then signs like any other."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from urllib.parse import urlencode

@@ -1,7 +1,5 @@
 """The list of agents, and the page that sums up what one of them changed in a period."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice

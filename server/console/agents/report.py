@@ -1,7 +1,5 @@
 """The undo of an agent's work: what its approval page adds, its progress, and the report of what is left."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Any

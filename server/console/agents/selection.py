@@ -1,7 +1,5 @@
 """Carries a selection of an agent's work through links and forms."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo

@@ -1,7 +1,5 @@
 """What is left to do by hand after the undo of an agent's work, as CSV."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """What a call's own page has no room for: every change of a large call, and the copy of what it deletes."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

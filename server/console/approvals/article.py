@@ -1,7 +1,5 @@
 """Lays out an article for its approver: the isolated view with its pictures, and what the console says around it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """What an article's page says about correcting its draft in WordPress."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlencode

@@ -1,7 +1,5 @@
 """What an article's page shows of an editor's changes to its draft."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Compares an article with the live post word by word, for its page and its row in the inbox."""
 
-from __future__ import annotations
-
 import json
 
 from server.console.layout.content_diff import content_diffs

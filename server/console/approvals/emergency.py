@@ -1,7 +1,5 @@
 """Emergency access: a person signs a reason to approve their own change, and a colleague reviews that later."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

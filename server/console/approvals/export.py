@@ -1,7 +1,5 @@
 """Downloads of who approved what."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

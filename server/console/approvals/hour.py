@@ -1,7 +1,5 @@
 """The dialog of "Allow for an hour", with the agent's other waiting calls that its rules would approve."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache

@@ -1,7 +1,5 @@
 """The buttons that ask for a new preview: on an outdated page, and to change an undo's choice."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from server.console.rendering import OperatorRequest

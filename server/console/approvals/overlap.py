@@ -1,7 +1,5 @@
 """Finds an earlier waiting call that touches the same objects as the one on the page."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

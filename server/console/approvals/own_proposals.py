@@ -1,7 +1,5 @@
 """Lets a person withdraw their own proposal, or confirm that its agent is theirs. Neither permits a write."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from typing import Any

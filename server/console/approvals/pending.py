@@ -1,7 +1,5 @@
 """Decides what is in one operator's inbox. It loads no contents, so every page can afford to show the count."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence, Sized
 from dataclasses import dataclass
 from functools import partial

@@ -5,8 +5,6 @@ policy and sandbox allow no script, form, navigation or foreign style. It keeps 
 load the stored pictures with the session, and so that `article.js` can give the frame its full height.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import hashlib

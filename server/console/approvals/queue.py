@@ -1,7 +1,5 @@
 """The proposals in the inbox: what each row shows, which can be selected, and which comes next."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Lays out the risks of a proposal: its page has the warnings in one box, and the notes below the change."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final

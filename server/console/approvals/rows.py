@@ -1,7 +1,5 @@
 """What the row of a waiting proposal needs, in the inbox and in other lists."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Any

@@ -5,8 +5,6 @@ at once, and then asks for one approval at a time. So no request takes longer wi
 stops it, the browser knows the outcome of all proposals but the one that it asked for last.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Shows an approver the copy of an article that an added step sends."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Puts consecutive calls of a plan that differ only in short values into one table. Every value still appears."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby

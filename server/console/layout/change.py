@@ -3,8 +3,6 @@
 Every argument appears. One that only repeats a signed diff is folded.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

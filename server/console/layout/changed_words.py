@@ -1,7 +1,5 @@
 """Reduces two values or texts to the few words in which they differ, for one line of a list."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import groupby, takewhile

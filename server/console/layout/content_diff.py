@@ -1,7 +1,5 @@
 """The diffs of an article's content."""
 
-from __future__ import annotations
-
 from server.console.layout.word_diff import DiffPassage, word_diff
 
 

@@ -1,7 +1,5 @@
 """Shortens the layout of a call that must be approved on its own page, for the fold of its row."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

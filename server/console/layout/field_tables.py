@@ -1,7 +1,5 @@
 """Reads the signed diff of a list of changes as tables of fields. What does not fit a table exactly stays a diff."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterator, Sequence

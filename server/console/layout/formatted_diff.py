@@ -4,8 +4,6 @@ A mark becomes formatting only where that hides no change. A changed address sta
 mark that may be a character of the text itself.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Recognizes a call that sends an email by its arguments, so that a page can show it as its reader gets it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

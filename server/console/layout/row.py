@@ -1,7 +1,5 @@
 """The first two lines of an inbox row: what changes and where, with at most one flag, and then how it changes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

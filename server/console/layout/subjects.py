@@ -1,7 +1,5 @@
 """Sorts the objects of a call or a plan by their kind and by what happens to them, with one change for each kind."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

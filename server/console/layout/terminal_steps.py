@@ -3,8 +3,6 @@
 Filters mark such steps, and the finished page is resolved for its reader, so no macro needs to know who that is.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

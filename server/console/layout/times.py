@@ -1,7 +1,5 @@
 """Template filters that mark UTC times, which `times.js` then shows in the reader's time zone."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import UTC, datetime, tzinfo

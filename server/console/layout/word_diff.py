@@ -4,8 +4,6 @@ Lines are matched first, then the sentences of the lines that differ, then their
 When it runs out, the remaining passages are shown as removed and added in full, so no change is ever left out.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

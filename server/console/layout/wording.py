@@ -1,7 +1,5 @@
 """Template filters that format states, review titles, times and untrusted text."""
 
-from __future__ import annotations
-
 import json
 import re
 import unicodedata

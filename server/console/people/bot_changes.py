@@ -1,7 +1,5 @@
 """Prepares changes to bots from their forms, with the functions behind `remit bot`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final

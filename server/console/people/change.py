@@ -1,7 +1,5 @@
 """A change to a person or a bot, between its form and its signature, and who may make one."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ A draft exists only in this process, for the session that prepared it. The signe
 and nothing ever applies an act from there. Write access to the journal therefore cannot change who approves.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections import OrderedDict

@@ -1,7 +1,5 @@
 """The fields that the forms for people and bots share. A field that is left as it was changes nothing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

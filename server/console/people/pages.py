@@ -1,7 +1,5 @@
 """The list of people and bots, and the pages with an administrator's forms."""
 
-from __future__ import annotations
-
 import time
 from functools import partial
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Prepares changes to people from their forms, with the functions behind `remit people`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any

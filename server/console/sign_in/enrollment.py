@@ -5,8 +5,6 @@ directly, but only where the console could read that operator's key file anyway,
 never writes the configuration.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

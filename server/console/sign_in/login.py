@@ -4,8 +4,6 @@ Challenges are not stored, so requesting many cannot exhaust memory. Each carrie
 challenges are remembered until they expire.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Callable

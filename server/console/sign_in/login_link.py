@@ -5,8 +5,6 @@ is in the link's fragment, which browsers do not send. The console therefore nev
 link reveals nothing about it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from typing import Final

@@ -3,8 +3,6 @@
 The provider can start a session. Every action in that session is still signed by a passkey.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Sign-ins in progress. Each is kept in memory, expires, and can be continued only by the browser that began it."""
 
-from __future__ import annotations
-
 import hmac
 import re
 from collections import OrderedDict

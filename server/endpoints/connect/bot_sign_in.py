@@ -1,7 +1,5 @@
 """Fetches a bot's tokens for `remit connect`, with OAuth client credentials. Nothing is written to disk."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """The sign-in that `remit join` saves on a person's computer, from which `remit connect` renews its tokens."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlencode

@@ -1,7 +1,5 @@
 """The process of `remit connect`. A client starts one for every session, so it imports no engine and no store."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 Many clients start before Remit does and ask only once, so the gateway's last list is kept beside the token file.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from contextlib import suppress

@@ -7,8 +7,6 @@ query the status or safely propose again. Errors are returned as tool results, a
 After `remit join`, tokens come from a sign-in instead, and a request whose token was refused is sent once more.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

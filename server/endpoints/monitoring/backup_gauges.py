@@ -1,7 +1,5 @@
 """The gauges that show whether a lost or full disk would lose data."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from prometheus_client import CollectorRegistry, Gauge

@@ -5,8 +5,6 @@ it is not shutting down, and its own worker has a recent heartbeat. Other worker
 readiness, because proposals can be accepted without them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ started. One exporting process per journal is enough. Labels come from fixed lis
 systems. They never contain ids, the names of people or agents, or user text.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final

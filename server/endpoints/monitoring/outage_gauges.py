@@ -1,7 +1,5 @@
 """The gauges that show why work has stopped: workers, freezes, failing systems and the journal's size."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from prometheus_client import CollectorRegistry, Gauge

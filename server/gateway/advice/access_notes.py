@@ -1,7 +1,5 @@
 """Tells an agent that its access is about to end, because its user may never look at the console."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The advice in a bot's refusals. A bot has no user to ask, and fetches its own tokens."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

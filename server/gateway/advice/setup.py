@@ -1,7 +1,5 @@
 """Repeats a connector's advice to run setup where an agent may follow it: outside `untrusted`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

@@ -4,8 +4,6 @@
 the default agent.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Final

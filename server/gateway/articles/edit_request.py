@@ -1,7 +1,5 @@
 """Tell an edit from a whole article, and check that a call has the arguments for one of them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Names a plan of WordPress edits after what it changes, so that a person or an agent can find it again."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from html import unescape

@@ -1,7 +1,5 @@
 """How the arguments of an earlier version are offered to an agent that wants to change it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Normalize the `featured_image` argument, so that equal images have equal fingerprints and no file is journaled."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

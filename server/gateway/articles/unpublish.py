@@ -1,7 +1,5 @@
 """Turns `propose_publish` with `unpublish` into a withdrawal, and checks the token's permission for it."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from capabilities.details import AuthorizationDetail, GrantAction

@@ -1,7 +1,5 @@
 """The `based_on` of a proposal. Like the reason, it is taken out before a tool reads its arguments."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

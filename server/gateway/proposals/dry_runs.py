@@ -1,7 +1,5 @@
 """Adds to a preview what a connector's write would change. Only workers hold credentials, so that is a read."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The tool `propose_plan`. Each call is validated by its own tool and authorized as if it were proposed alone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace

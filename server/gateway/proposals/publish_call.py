@@ -1,7 +1,5 @@
 """Decides whether a call of `propose_publish` is one proposal, several edits with one approval, or an undo."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final

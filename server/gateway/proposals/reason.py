@@ -1,7 +1,5 @@
 """The `reason` of a proposal. It is taken out before a tool reads its arguments, so it is no part of the change."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

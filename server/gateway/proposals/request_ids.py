@@ -1,7 +1,5 @@
 """The `request_id` of a proposal. Like the reason, it is taken out before a tool reads its arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final

@@ -3,8 +3,6 @@
 Its own proposal that has not begun is withdrawn instead, and its own running plan is stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

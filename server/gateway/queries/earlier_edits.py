@@ -1,7 +1,5 @@
 """Tells an agent what its own edits changed, so that it can explain or undo them in a later conversation."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from capabilities.details import GrantAction

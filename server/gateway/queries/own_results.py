@@ -1,7 +1,5 @@
 """The parts of a status that only the proposing agent gets: the title of its change, and what the system returned."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, replace
 from itertools import islice

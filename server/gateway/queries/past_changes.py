@@ -4,8 +4,6 @@ The gateway only chooses the commands that the token may see. Their values are a
 freezes, quotas and the log of reads apply, and a worker passes them through the system's present masks.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Lets a read take the tool's own values with or without the object `arguments` around them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

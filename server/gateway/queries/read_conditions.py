@@ -1,7 +1,5 @@
 """Explains a failed read with the recorded condition of its system."""
 
-from __future__ import annotations
-
 from _remit.error_codes import ErrorCode
 from execution.catalog import Catalog
 from execution.store.connection import Connection

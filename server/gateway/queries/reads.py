@@ -4,8 +4,6 @@ A result goes only to the agent that asked for it, and only while its token allo
 field `untrusted`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Mapping

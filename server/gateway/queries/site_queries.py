@@ -3,8 +3,6 @@
 A plain status call never contacts the site. Where the journal also has an answer, a failed read only adds a note to it.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The gateway's side of `execution.store.reads.write_checks`: asks a worker whether finished writes still show."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Words the response to a proposal that matched an existing command, so that it cannot be taken for a new effect."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from execution.core.calls.refusals import READ_AGAIN

@@ -4,8 +4,6 @@ The key covers the arguments, the agent and the number of the run. That number a
 was delivered, so a retry of an unfinished or undelivered call still finds its command.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass, replace
 from functools import partial

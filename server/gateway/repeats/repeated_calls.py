@@ -9,8 +9,6 @@ lost it.
 A plan whose calls all run each time is a repeat too, once it has succeeded and the agent has had its result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial

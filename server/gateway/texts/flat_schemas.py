@@ -3,8 +3,6 @@
 The result accepts every value that the original accepts. Where no exact form exists, it accepts more.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import warnings

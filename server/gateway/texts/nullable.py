@@ -4,8 +4,6 @@ Clients that convert schemas to OpenAI's strict form make every argument require
 one. The tools treat such a null as omitted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -7,8 +7,6 @@ declared, and only strings have an `enum`.
 Only the published list changes. Arguments are checked against the original schema, and are sent as they came.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, Final

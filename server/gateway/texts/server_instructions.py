@@ -4,8 +4,6 @@ Claude Code cuts the text at 4,096 characters. Codex at first shows only its fir
 each tool. Instructions that do not fit are not cut: the model is told to ask for them.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Collection, Mapping
 from typing import Final

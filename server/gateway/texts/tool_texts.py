@@ -1,7 +1,5 @@
 """The entries of the built-in tools in `tools/list`. `remit connect` lists them too, so this imports no engine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """What a model must be told about an unfinished command: the link that the user needs, and whether and how to wait."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from typing import TYPE_CHECKING, Final
 

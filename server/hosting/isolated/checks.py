@@ -1,7 +1,5 @@
 """Finds what would let the person's account control an isolated service, or keep that service from working."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

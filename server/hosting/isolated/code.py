@@ -1,7 +1,5 @@
 """Copies this installation of Remit and its dependencies to a folder that only root can change."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

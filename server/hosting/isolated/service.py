@@ -1,7 +1,5 @@
 """Installs, updates and removes an isolated service, as root. Each step that can fail is undone if a later one does."""
 
-from __future__ import annotations
-
 import grp
 import json
 import os

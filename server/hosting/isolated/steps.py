@@ -4,8 +4,6 @@ Each runs as the owner of that home, so that no link or file of that account can
 or its error as JSON, except that `export_home` prints a backup.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Makes a long-running process that starts during an outage of PostgreSQL wait until the outage ends."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

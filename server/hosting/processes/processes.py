@@ -4,8 +4,6 @@ A gateway serves one agent over stdio or many over HTTP. It needs production cre
 which is the default.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

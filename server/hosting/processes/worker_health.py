@@ -3,8 +3,6 @@
 The answer comes from the worker's own heartbeats, so a probe opens no database connection and cannot hang on one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator

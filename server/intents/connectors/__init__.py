@@ -1,7 +1,5 @@
 """Compiles a connector to a set of tools, which agents and operators use like those of a wrapped server."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Final

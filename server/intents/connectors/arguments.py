@@ -1,7 +1,5 @@
 """Validates the arguments of a connector's tool with its pydantic model, and describes them to agents."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """A worker's clients for one connector. All of its tools share them."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Mapping

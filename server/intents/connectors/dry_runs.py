@@ -1,7 +1,5 @@
 """Turns the `dry_run` of a connector's write into a read, so that it has a read's permission, quota and record."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Lets a worker run one export at a time, because a large one takes hundreds of megabytes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

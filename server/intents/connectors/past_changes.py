@@ -4,8 +4,6 @@ The journal holds what the approver saw, which can be more than an agent may rea
 except through the connector's `readable_changes`, and a name is compared only with what that returns.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Runs the read tools of a connector in a worker."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """The read with which the console has a worker look up tables. No agent has a tool for it."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

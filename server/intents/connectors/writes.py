@@ -1,7 +1,5 @@
 """Turns one write of a connector into a tool and an intent named `propose_SYSTEM.TOOL`."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Builds an HTTP request from templates. Each value is encoded for its position, and refused if it could leave it."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Encodes JSON whose numbers may have more digits than a float. `long_numbers` finds those digits."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """JMESPath expressions and the `${...}` templates that contain them. Only text from the declaration is ever parsed."""
 
-from __future__ import annotations
-
 import base64
 import logging
 import re

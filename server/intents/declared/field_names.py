@@ -4,8 +4,6 @@ A missing field alone proves nothing, because often only the write adds it. It c
 item would match with a value that it holds elsewhere: under a similar name, or in any text that contains the key.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from difflib import get_close_matches

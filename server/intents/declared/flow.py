@@ -1,7 +1,5 @@
 """Loops and branches in a declaration: a step's `for_each`, and a `when` that reads results or the loop's item."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Write-once files that outlive edits and restarts: every version of a declaration, and tool schema digests."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from contextlib import suppress

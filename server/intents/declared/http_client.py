@@ -1,7 +1,5 @@
 """Renders the credentials of a declared system."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from functools import partial

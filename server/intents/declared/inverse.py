@@ -1,7 +1,5 @@
 """The calls of a declaration's `undo`, which reverse a finished command with the values that it replaced."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reads a declaration's `limits`, and says which of them a call exceeds."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from execution.articles.text.copies.pictures import picture_problem

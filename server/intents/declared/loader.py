@@ -4,8 +4,6 @@ An intent's version is the hash of its text. Each loaded text is kept and compil
 unfinished command keeps its requests, lookups and compensations after the file is edited.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import tomllib

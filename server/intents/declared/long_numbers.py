@@ -7,8 +7,6 @@ can JSON inside a text, so those writes are refused.
 A note is a JSON list of pairs, each with the name of a member and one spelling of its number.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

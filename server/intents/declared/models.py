@@ -1,7 +1,5 @@
 """Builds a declaration's pydantic models: the tool's arguments, and the settings of `[intent.NAME.PLACE]`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """The functions that a declaration gives the public API: preparing a write, looking it up, and testing a check."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Decides what an HTTP response or tool result proves. Whatever no rule or default covers proves nothing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace

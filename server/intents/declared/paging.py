@@ -1,7 +1,5 @@
 """Reads everything that a lookup could match. A search that cannot reach the end fails, so it never proves absence."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Iterator
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Tests whether a system is up before a write that could be neither repeated nor looked up if it were lost."""
 
-from __future__ import annotations
-
 from server.intents.declared.expressions import Scope
 from server.intents.declared.outcomes import is_found
 from server.intents.declared.schema import WriteTable

@@ -3,8 +3,6 @@
 The record is a file in the home, so a gateway with a home of its own does not see it.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """What a declared intent needs from its host. The simulation replaces HTTP by supplying its own `RequestSender`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

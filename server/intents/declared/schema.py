@@ -1,7 +1,5 @@
 """The tables and keys of a declaration. docs/reference/intent-keys.md is generated from their docstrings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from difflib import get_close_matches
 from typing import Annotated, Any, Final, Literal

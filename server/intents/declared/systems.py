@@ -3,8 +3,6 @@
 The clients are imported on first use, so that gateways and the CLI do not load them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable, Iterator, Mapping

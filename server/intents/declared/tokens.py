@@ -1,7 +1,5 @@
 """Fetches and renews a system's access token with the request that its `token` table declares."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the mistakes that types cannot: unknown names in expressions, and keys that contradict each other."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final

@@ -4,8 +4,6 @@ The readings stay exact. The new members are taken out only to compare a reading
 also of an earlier member, still stops the call.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """One call of a paired write: which of its arguments name the object, and which it stores."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping

@@ -3,8 +3,6 @@
 Digests of the result are stored with finished commands, so it must stay the same for the same input.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Tells a read's error from its object, and an object that does not exist from any other error."""
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The guard of release 0.8.0. Its commands signed and saved digests of these values, so they must never change."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from server.intents.declared.fields.references import ID_KEYS, is_empty, values_at

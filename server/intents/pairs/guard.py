@@ -3,8 +3,6 @@
 Digests of the result are stored with waiting commands, so it must stay the same for the same input.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final

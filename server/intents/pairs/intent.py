@@ -3,8 +3,6 @@
 A pair can be wrong, so its read can show that a write was made, but never that it was not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The undo of a paired write: the calls that its pair declares, or else the write itself with the earlier values."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

@@ -4,8 +4,6 @@ Nothing is evaluated. Only quotes, brackets and commas are read, so a value such
 Digests of the result are stored with waiting commands, so it must stay the same for the same input.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

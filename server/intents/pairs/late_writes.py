@@ -1,7 +1,5 @@
 """Tells whether an object has exactly the values of an approved write, in all that its undo would replace."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from server.intents.declared.fields.references import is_empty

@@ -4,8 +4,6 @@ A server may reset what a call does not send. The write itself has shown that it
 in place. That says nothing if those were empty at the time, or are not among the tool's arguments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from execution.core.calls.read_back import LOST_VALUES, REMARK

@@ -4,8 +4,6 @@ Such a read may shorten or rename a field, or show another kind of object with t
 present object proves nothing. The read is repeated instead, and its entry is compared with itself.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace

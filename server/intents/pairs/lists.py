@@ -5,8 +5,6 @@ With `find = { uid = "${args.event_uid}" }`, the object in this response is the 
     {"events": [{"uid": "a1", "summary": "Lunch"}, {"uid": "b2", "summary": "Review"}], "has_more": false}
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 

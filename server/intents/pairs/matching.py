@@ -1,7 +1,5 @@
 """Finds, for each value that an update sends, the field of the object that it replaces."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterator, Mapping

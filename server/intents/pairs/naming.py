@@ -1,7 +1,5 @@
 """Tells whether a response has the object that a call asked for, and gives that object its name on the page."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from itertools import chain

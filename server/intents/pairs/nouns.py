@@ -1,7 +1,5 @@
 """What the nouns in the names of tools and arguments say. Setup and the page must judge them alike."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -3,8 +3,6 @@
 It decides nothing, because a read can hide a change, or include someone else's.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from execution.core.outcomes import Receipt

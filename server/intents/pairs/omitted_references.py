@@ -3,8 +3,6 @@
 Each gets a reading of its own. The digests before and after the write then tell its undo which ones to leave alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, Final

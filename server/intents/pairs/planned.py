@@ -1,7 +1,5 @@
 """Tells, while a plan is previewed, which fields of a call's object the earlier calls may change."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any, Final
 from weakref import WeakKeyDictionary

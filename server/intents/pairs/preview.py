@@ -1,7 +1,5 @@
 """The check of a paired write. Its result is what the approver sees, and claims only what the read has shown."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Decides, from the readings for a page, what the guard of its call will compare."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -4,8 +4,6 @@ The only proof is the value that the write sets, in the field where it sets it, 
 A write to a part has no known field, so no reading proves it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Takes a read's response as it is, for a pair with `raw = true`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

@@ -4,8 +4,6 @@ A search for `keywords` finds nothing, while the deletion with `keywords` and `d
 know what an argument means, so it names each one that may choose objects, and that the two calls do not have in common.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

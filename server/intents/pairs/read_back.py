@@ -1,7 +1,5 @@
 """Says what the readings before and after a paired write show. "Verified" needs the whole page, and no other loss."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any

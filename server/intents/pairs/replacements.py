@@ -1,7 +1,5 @@
 """Says what a paired write replaces, and what the agent's own reads showed of its object."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Reads a text that describes an object for people: a heading with its ID, labelled lines, and then its content."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Any, Final

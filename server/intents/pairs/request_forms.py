@@ -4,8 +4,6 @@ They differ for references: a read returns `{"id": 12, "name": "Ann"}`, and the 
 The evidence is a value that the call has sent at the same place, or else the tool's schema.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

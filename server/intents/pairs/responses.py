@@ -7,8 +7,6 @@ For the issue 2, each of these responses has the object `{"id": 2, "title": "Log
     Issue details: {"id": 2, "title": "Login fails"}
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ They repeat the options that the read lacks, but not an optional flag that was t
 if the tool takes one, and otherwise with "", [] or the ID 0.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection

@@ -3,8 +3,6 @@
 After paragraph 2 is deleted, "paragraph 4" is another one. Remit cannot tell which arguments are such positions.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from execution.core.calls.check_fields import PreviewData

@@ -1,7 +1,5 @@
 """Compares the whole object before and after an update, to find what changed beyond its page."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """What one reading says about a call: the two sides of its diff, and what is guarded and saved."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@
 The choice is made once, for the page, and signed with its terms.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 

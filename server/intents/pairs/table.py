@@ -1,7 +1,5 @@
 """The `pair` key of a wrapped tool."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Literal, Protocol
 

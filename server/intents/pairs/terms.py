@@ -1,7 +1,5 @@
 """What a page has promised about the guard of its call. It is signed with the diff, and every later read follows it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final

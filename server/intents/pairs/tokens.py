@@ -4,8 +4,6 @@ A token's address is a digest of its text's path and of the words before it. Unl
 earlier writes to the text, and it reveals nothing of the response.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator

@@ -1,7 +1,5 @@
 """Runs the undo of a paired write, and reads the object around it to report what it has lost or not restored."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Finds the values that a page shows and that its guard leaves out, such as a counter of an object to delete."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 

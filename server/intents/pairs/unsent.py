@@ -1,7 +1,5 @@
 """Lays out what an update does not send, so that its diff shows no removal that Remit only guesses."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """What the verbs in the names of tools say. Setup and the guard must judge them alike."""
 
-from __future__ import annotations
-
 from typing import Final
 
 UPDATING_VERBS: Final = frozenset(

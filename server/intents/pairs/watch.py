@@ -1,7 +1,5 @@
 """Makes a pair's read."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Callable, Mapping

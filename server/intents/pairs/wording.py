@@ -1,7 +1,5 @@
 """The sentences on the page of a paired write that say what Remit has not seen or cannot promise."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator

@@ -1,7 +1,5 @@
 """The last steps before a paired write is built: checking the object that it names, and adding its conditions."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ A profile is not applied when the file is loaded, because a new release would th
 outdate their approval rules. Each table records a hash of the keys that it got, so that an operator's edits are kept.
 """
 
-from __future__ import annotations
-
 import json
 import tomllib
 from collections.abc import Iterator, Mapping, Sequence

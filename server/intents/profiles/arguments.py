@@ -1,7 +1,5 @@
 """Compares the arguments that a profile uses with those that a server's tools have."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

@@ -11,8 +11,6 @@ Besides `packages` and `tools`, a file can have the keys below. To find a versio
 without that option.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 A server's handshake cannot be used, because many report the same version in every release.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """What the two GitHub intents share: their settings, their client, the test of the setup, and a file's diff."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, Any, Final

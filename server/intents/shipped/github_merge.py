@@ -1,7 +1,5 @@
 """Merges a pull request at the head that its approver saw."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import Final, Literal

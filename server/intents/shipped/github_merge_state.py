@@ -3,8 +3,6 @@
 A merge queue is found in a ruleset, but not in a classic branch protection.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 The tree and the commit are invisible until the branch points to them, so storing them twice is harmless.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Annotated, Final, Self
 

@@ -1,7 +1,5 @@
 """Tests an IndexNow key. The API has no read, so this fetches the key's file from the site, as a search engine does."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from adapters.http.responses import NoReply

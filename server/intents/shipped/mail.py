@@ -4,8 +4,6 @@ SMTP cannot tell whether a message was accepted once the response is lost. The s
 person decides.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """What the intents that send a message share."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from execution.catalog import UndoOutlook

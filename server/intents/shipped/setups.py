@@ -1,7 +1,5 @@
 """Reads `systems/NAME.setup.toml`, which says what to ask for a shipped system and how to test the answers."""
 
-from __future__ import annotations
-
 import tomllib
 from importlib.metadata import entry_points
 from pathlib import Path

@@ -4,8 +4,6 @@ A receiver cannot be asked whether it got a message, and need not drop duplicate
 decides. So does one after a 2xx whose body reports an error, because Remit cannot know what the receiver's codes mean.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from functools import partial

@@ -1,7 +1,5 @@
 """Compiles a wrapped server. Each write tool is a declared intent, and all of them share one grant and connection."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ A tool's table mixes the keys of a declaration with those of its first step. Eac
 text of a file that holds only this tool, so that an edit does not outdate the approval rules of the others.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 import tomllib

@@ -1,7 +1,5 @@
 """Finds out whether a wrapped MCP server starts and still has the tools that were reviewed. It calls no tool."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The call's arguments do not name that URL, and any agent's call, a person or the page itself can change it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Runs the read tools of a wrapped server in a worker."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Refuses calls of a wrapped tool by their arguments alone, before a command exists or anyone is asked."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

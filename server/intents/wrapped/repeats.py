@@ -4,8 +4,6 @@
 With any pair, a call is new once its arguments lead to another object, unless that is beyond a list's first page.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -3,8 +3,6 @@
 A server that restarts, or the process of another worker, is back at its configured connection without any call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from execution.core.calls.check_fields import PreviewData

@@ -4,8 +4,6 @@ Setup writes `switches_context`. The patterns here are the default for a table w
 are, so that such a file keeps its behaviour.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Writes TOML values. A tool's version is the hash of this text, so it must not depend on a library's formatting."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

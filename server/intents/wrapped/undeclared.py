@@ -3,8 +3,6 @@
 Most servers ignore them, so `dryRun: true` would mislead an approver about a tool that has no such option.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds the calls of a read that need approval, because a server that fetches a URL sends out whatever is in it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

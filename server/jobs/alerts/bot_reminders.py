@@ -1,7 +1,5 @@
 """Reminds owners once a day of the bots whose access is about to end."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

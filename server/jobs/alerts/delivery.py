@@ -7,8 +7,6 @@ show. So is a pause that a list has asked for with Retry-After, which holds back
 A person's phone is looked up in remit.toml for each delivery, because her limits and topic change without a restart.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

@@ -5,8 +5,6 @@ is sent at once; later ones wait until `[alerts] every_min` has passed. By defau
 proposal waits only a minute. Reuse of a spent or revoked token has its own alert, because it may have been stolen.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """Alerts about approved changes that failed, stopped halfway or will not run, whatever ended them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Alerts everyone about each emergency approval, without waiting for the next digest."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.ports.alerts import Alert

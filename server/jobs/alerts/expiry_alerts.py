@@ -4,8 +4,6 @@ A proposal stays recorded as announced until after its deadline. Workers that di
 thus send no second reminder.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -4,8 +4,6 @@ A condition is new if it began after the time stored for it. While commands wait
 start that they show moves too when the oldest of them ends.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

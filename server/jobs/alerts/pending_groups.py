@@ -1,7 +1,5 @@
 """How alerts and `remit ls` present a group of similar commands that wait for a person."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from capabilities.issuer import RiskClass

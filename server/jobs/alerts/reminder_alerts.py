@@ -1,7 +1,5 @@
 """Announces each reminder once, also across restarts and workers."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

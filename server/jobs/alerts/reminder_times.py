@@ -7,8 +7,6 @@
 Working hours are Monday to Friday from 09:00 to 17:00. A reminder never follows right after the proposal's own alert.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, time, timedelta, tzinfo
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """What has expired or soon will. Alerts, the desktop, the inbox, `remit ls` and `remit doctor` all show this list."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final

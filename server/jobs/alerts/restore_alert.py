@@ -1,7 +1,5 @@
 """Alerts once about each freeze after a restore or failover, whichever process detected it."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

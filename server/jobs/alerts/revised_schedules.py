@@ -1,7 +1,5 @@
 """Finds the approved articles that will miss their time, because a change of the draft has voided the approval."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.core.decisions.run_later import earlier_run_time_ms

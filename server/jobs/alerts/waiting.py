@@ -1,7 +1,5 @@
 """Describes the approvals and reviews that wait, for alerts and desktop notifications."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

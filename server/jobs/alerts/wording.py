@@ -1,7 +1,5 @@
 """Words an alert for the people on a notification list, who may read it on a phone."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, tzinfo
 

@@ -1,7 +1,5 @@
 """Runs the operator's command that carries a backup off the machine."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Makes the daily backup, and alerts when a backup has failed or is late."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

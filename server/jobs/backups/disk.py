@@ -1,7 +1,5 @@
 """Alerts once a day while the home's disk is nearly full."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import socket

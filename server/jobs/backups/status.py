@@ -4,8 +4,6 @@ The journal records each result, so that every host knows it. The home's own fil
 made while the journal takes no writes.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path

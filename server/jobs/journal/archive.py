@@ -4,8 +4,6 @@ Archives are SQLite files in one folder, one per year. The engine runs without t
 while the files are in that folder. With PostgreSQL, each home writes files of its own, so sharing it is optional.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

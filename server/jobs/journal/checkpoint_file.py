@@ -1,7 +1,5 @@
 """Reads the checkpoint file in batches, because it grows without a limit. Every reader raises KeyFileError."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import re

@@ -8,8 +8,6 @@ With PostgreSQL, the workers that have the signing key elect one exporter. Their
 valid checkpoints, and a signed restart note reaches the other hosts through the database.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

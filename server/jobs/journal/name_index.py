@@ -1,7 +1,5 @@
 """Keeps the index of changed objects up to date, outside the path of a write. Workers do it, and so does a search."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 from typing import Final

@@ -6,8 +6,6 @@ second old, and applies erasures and the removals of people. It therefore runs e
 whether there is work.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator

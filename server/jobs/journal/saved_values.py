@@ -1,7 +1,5 @@
 """Erases the values that commands saved for an undo, and unused uploads, once they have expired."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from functools import partial

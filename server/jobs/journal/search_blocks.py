@@ -1,7 +1,5 @@
 """Groups the searchable texts of commands into blocks that a search can skip, outside the path of a proposal."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

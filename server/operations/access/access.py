@@ -4,8 +4,6 @@ A renewal is a new decision with the same permissions, whose signed evidence nam
 `remit up` follows only signed links, so write access to the database cannot extend an agent's access.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Turns the name that a person gives for an agent into the name that the journal has."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from _remit.error_codes import ErrorCode

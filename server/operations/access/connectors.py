@@ -4,8 +4,6 @@ A client ID encodes its registration, so anonymous requests store nothing. Anyon
 Authority comes only from a decision that an operator signs, whose evidence names the client and the code's hash.
 """
 
-from __future__ import annotations
-
 import hashlib
 from typing import Annotated, Final, Literal
 

@@ -1,7 +1,5 @@
 """Refuses access whose proposals too few people could approve."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from capabilities.issuer import RiskClass

@@ -1,7 +1,5 @@
 """Finds the freezes that apply to a command, which for a plan are those of the calls that it has still to make."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

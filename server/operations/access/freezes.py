@@ -1,7 +1,5 @@
 """Finds and describes the freezes and holds that block commands."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 

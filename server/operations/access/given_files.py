@@ -1,7 +1,5 @@
 """Hands a person's file to one agent."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 

@@ -4,8 +4,6 @@ A revocation is stored in the journal, so every process obeys it at once. The ke
 keeps its own copy. Only a home with a PostgreSQL journal can have been exported.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from server.configuration.loader import Config

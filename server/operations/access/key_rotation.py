@@ -6,8 +6,6 @@ working. The old public key stays until all its tokens have expired. After that,
 it and deletes the private key. Keys added by hand are never removed automatically.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Collection, Iterator

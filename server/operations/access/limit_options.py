@@ -1,7 +1,5 @@
 """Parses and describes limits on tables, writes and time, as the command line and the console take them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass

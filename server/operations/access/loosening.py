@@ -1,7 +1,5 @@
 """Records a notice when a rule is added, or an agent's token starts to accept rules."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -3,8 +3,6 @@
 Access that stays open would let new approvals renew the agent's old commands, outside what it may now do.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

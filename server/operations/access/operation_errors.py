@@ -1,7 +1,5 @@
 """Turns a refused operator action into an error that gives the cause and the next step."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Final

@@ -3,8 +3,6 @@
 Such an agent is named PERSON.CLIENT. The client's part has no dot, so the name identifies exactly one person.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Final

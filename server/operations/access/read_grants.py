@@ -4,8 +4,6 @@ A decision lists them among its signed resources, with a prefix that no other re
 signed without them therefore never allows a read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds the revocations that concern a signing key or an agent's access."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -4,8 +4,6 @@ Access that `remit up` gave covers everything that is configured, apart from the
 operator opened and chose with --access covers only what it names. A renewal changes neither kind into a wider one.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace

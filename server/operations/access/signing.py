@@ -5,8 +5,6 @@
 browser, which never sends the key. Both then call `server.operations.repair.apply_act`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress

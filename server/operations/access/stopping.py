@@ -4,8 +4,6 @@ The repair role may do all three to any command. An approver may pause or cancel
 lets writes continue, so an approver may only end a pause that is theirs alone.
 """
 
-from __future__ import annotations
-
 from _remit.error_codes import ErrorCode
 from execution.core.events import FactType
 from execution.core.principals import PERSON

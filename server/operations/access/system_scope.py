@@ -3,8 +3,6 @@
 A system's name is that of an intent, or of one WordPress site or service.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace

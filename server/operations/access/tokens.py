@@ -4,8 +4,6 @@ Decisions are stored in the database; tokens are not. `issued.jsonl`, next to th
 times and owner, so that a token this installation did not issue can be detected.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """Compares two states of someone's access, and names what the later one allows in addition. No I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final

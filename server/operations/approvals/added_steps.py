@@ -1,7 +1,5 @@
 """What an article's approver is shown of the steps that follow it."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

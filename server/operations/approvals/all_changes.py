@@ -1,7 +1,5 @@
 """Every change of a signed request, for searching and for a spreadsheet."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any

@@ -4,8 +4,6 @@ The subject comes from the journal: what will be sent, where, and how the site r
 names one request and one hash. Its signature is verified against the configured public key before anything is written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

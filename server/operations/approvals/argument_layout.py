@@ -3,8 +3,6 @@
 Short values are shown as JSON, so that their types and empty strings are visible.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re

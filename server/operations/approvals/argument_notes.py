@@ -1,7 +1,5 @@
 """Finds what a tool's own schema says about the numbers in a call, because a number does not show its unit."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from functools import lru_cache

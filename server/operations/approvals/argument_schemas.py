@@ -1,7 +1,5 @@
 """Follows the references and alternatives in the JSON schema of a tool's arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Says why a change must be approved by itself, and not in the inbox's selection or with `remit approve --many`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

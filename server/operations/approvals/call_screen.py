@@ -1,7 +1,5 @@
 """What the approver of a single call is shown: its arguments, previews, steps and risks."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """The top of a single call's screen, from its signed list of changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

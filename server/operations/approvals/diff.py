@@ -1,7 +1,5 @@
 """Reads stored texts and compares them, for approvers and operators."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The signed fields of a request as labelled rows of text."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Decides whether a call can be approved although an earlier one of its agent is out of date."""
 
-from __future__ import annotations
-
 from execution.core.calls.changes import ChangeAction
 from execution.core.calls.footprint import previewed_write
 from execution.core.calls.requests import request_id_of

@@ -1,7 +1,5 @@
 """Finds letters of other alphabets that pass for Latin ones, in values such as paths and addresses."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Mapping

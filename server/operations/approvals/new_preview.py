@@ -4,8 +4,6 @@ The command stays the same, with its proposer, grant and request ID. Only its ap
 can be written that a person has not seen and signed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from typing import Final

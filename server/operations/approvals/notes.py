@@ -1,7 +1,5 @@
 """What has happened since a proposal was made and may change the approver's decision. None of it is signed."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Judges a waiting command by limits on writes, as a worker will after its approval."""
 
-from __future__ import annotations
-
 from capabilities.access_limits import AccessLimits
 from execution.core.command import Command
 from execution.core.outcomes import Receipt

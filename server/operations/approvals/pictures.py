@@ -1,7 +1,5 @@
 """The pictures that an approver is shown."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

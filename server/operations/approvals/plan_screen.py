@@ -1,7 +1,5 @@
 """What the approver of a plan is shown: every call with its arguments and diff, and how far a failure is undone."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """Gives each edit in a plan the risks that follow from comparing it with its post, as its own page would."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Adds the latest other calls of the same tool to a request, because a reworded retry is a separate command."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace

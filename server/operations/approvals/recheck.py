@@ -1,7 +1,5 @@
 """Asks a worker whether the value behind a waiting proposal's diff has changed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """What an approver is told about the earlier commands of the same request, and those with the same values."""
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

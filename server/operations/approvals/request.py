@@ -1,7 +1,5 @@
 """What every approval request shows. Articles, calls and plans each extend it with a screen of their own."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field

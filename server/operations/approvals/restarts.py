@@ -1,7 +1,5 @@
 """Warns that an MCP server has restarted since a proposal, so that an ID in it may now lead to another object."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Compares a proposal with the earlier one that an approver sent back or rejected."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tells people that rejecting one proposal suspends approval rules for the agent's other calls of that tool."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Checks and describes the time at which an approver wants a change to run."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

@@ -1,7 +1,5 @@
 """Warns an approver of search fields that have no effect on the site, also if Remit saw that after the proposal."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ The structured data and the links are read from the signed content, so they incl
 that the proposal wrote into its HTML.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Final

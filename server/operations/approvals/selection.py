@@ -1,7 +1,5 @@
 """Approves several proposals as one selection."""
 
-from __future__ import annotations
-
 from execution.admin.operations import Beside
 from execution.core.calls.order import WriteOrder
 from execution.core.calls.tools import wrapped_tool_name

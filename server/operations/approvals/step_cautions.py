@@ -1,7 +1,5 @@
 """Warns an approver where an article and the copies that its steps send no longer agree."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Describe a saga's signed steps to its approver."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

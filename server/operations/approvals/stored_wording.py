@@ -4,8 +4,6 @@ Releases have stored and signed these texts as they are, so the wording is their
 them: store a new fact as a field, and mark the facts of an unstored message with `execution.text.phrases`.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Says whether a proposal could be undone. The console and the terminal both ask here, so that they agree."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from execution.catalog import UndoOutlook

@@ -1,7 +1,5 @@
 """Warns that a call, alone or in a plan, may be a reworded retry of one whose outcome is unknown."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

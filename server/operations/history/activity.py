@@ -1,7 +1,5 @@
 """Lists operators' actions together with the changes of access, for `remit acts` and the Activity page."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from execution.store.access import changes

@@ -1,7 +1,5 @@
 """Exports who approved or rejected what, with one row for each person."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial

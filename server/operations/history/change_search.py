@@ -1,7 +1,5 @@
 """Answers "who changed this?" for the console and the command line."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Writes CSV in which a spreadsheet evaluates nothing, and NULL and numbers differ from text."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -3,8 +3,6 @@
 Scheduling events and minor fields are omitted. `--json` output is not summarized.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Gives people the files that agents have exported."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from functools import partial

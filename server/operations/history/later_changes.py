@@ -1,7 +1,5 @@
 """Finds the commands that have changed what other commands wrote, and that have not been undone."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from itertools import islice

@@ -1,7 +1,5 @@
 """Looks up the command or review that an operator names."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from execution.store.approvals import pending

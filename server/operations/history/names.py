@@ -1,7 +1,5 @@
 """Resolves what an operator types for an ID: a unique prefix, or the name of the object that a command is about."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """What the read of a pair saw change during a command. It is shown to people, and never to agents."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Sums up a period: what each agent changed, what failed or was undone, and what still waits."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Describes reads to operators, for the command line and the console."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import AsyncIterator, Callable, Sequence

@@ -1,7 +1,5 @@
 """Finds the articles and the upkeep of a site that keep one another from being undone, because they share a term."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

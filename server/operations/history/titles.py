@@ -1,7 +1,5 @@
 """Finds the commands whose title an operator typed in place of an ID."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.store.commands import registry

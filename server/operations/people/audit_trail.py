@@ -4,8 +4,6 @@ Changes to the people, `[team]` and `[sso]` in remit.toml need no call of their 
 file. This module is for every other change of access.
 """
 
-from __future__ import annotations
-
 from execution.store.access import changes
 from execution.store.connection import Connection
 from server.runtime.installation import Installation

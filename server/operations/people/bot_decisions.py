@@ -1,7 +1,5 @@
 """Builds, finds and ends the decisions under which a bot acts."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Collection

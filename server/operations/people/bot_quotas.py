@@ -1,7 +1,5 @@
 """How much a bot may propose."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Where a bot signs in, and the settings that its program needs."""
 
-from __future__ import annotations
-
 import socket
 from itertools import islice
 from typing import Any, Final

@@ -3,8 +3,6 @@
 A change is prepared first, so that a key file or a passkey can sign its acts before anything is stored.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ team's administrator has to confirm the result. The changes to the journal wait 
 the journal may first need a migration.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import tomllib

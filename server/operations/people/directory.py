@@ -1,7 +1,5 @@
 """Lists who can do what, for `remit people ls` and the People page."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Gives and takes the right to approve one's own change in an emergency."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

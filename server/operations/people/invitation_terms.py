@@ -1,7 +1,5 @@
 """Validates the name, roles and limits of a person who is to be invited."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any

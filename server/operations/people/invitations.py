@@ -6,8 +6,6 @@ not enough to enroll. Someone who intercepts the link cannot enroll either: the 
 gets it from the invited person.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

@@ -3,8 +3,6 @@
 Workers and consoles reload that list when the file changes. Comments, encoding and line endings are kept.
 """
 
-from __future__ import annotations
-
 import getpass
 import os
 import stat

@@ -5,8 +5,6 @@ Decisions are closed rather than revoked, so that a change that is past its pivo
 because each only takes authority away.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial

@@ -1,7 +1,5 @@
 """Ends in a restored journal the access that had ended after the backup, and records who confirmed the rest."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Gives the agents and bots of a restored home the access that they had in the home that it replaces."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass

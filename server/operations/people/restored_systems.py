@@ -1,7 +1,5 @@
 """Keeps a restore from undoing the limits that were put on wrapped systems after the backup."""
 
-from __future__ import annotations
-
 import stat
 import tomllib
 from contextlib import suppress

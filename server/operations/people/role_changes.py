@@ -1,7 +1,5 @@
 """Changes what people and their agents may do, and ends the sign-ins that a change no longer allows."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from pathlib import Path

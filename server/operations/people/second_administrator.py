@@ -5,8 +5,6 @@ else must therefore give her every right that leads to an approval. Only the con
 `remit people` on the server can also edit remit.toml.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

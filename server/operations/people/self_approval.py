@@ -1,7 +1,5 @@
 """Sets and explains where people may approve their own agents' changes. `execution.policy.approvers` enforces it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Checks the tables of a limit against the databases, before the limit is saved."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Sets and explains which changes need two approvers. `execution.engine.approval.two_approvers` enforces it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Sets and removes the webhook that hears an agent's outcomes, for the command line and the console."""
 
-from __future__ import annotations
-
 import base64
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

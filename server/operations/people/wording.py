@@ -1,7 +1,5 @@
 """Describes a person's access in a phrase."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

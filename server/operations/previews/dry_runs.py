@@ -1,7 +1,5 @@
 """Asks a worker what a connector's write would change, for `remit preview`."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from functools import partial

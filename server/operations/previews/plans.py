@@ -1,7 +1,5 @@
 """The dry runs and stored plans behind `remit preview`. They need no token and propose nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What an agent changed in a period, and a person's request to undo all of it with one approval."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass

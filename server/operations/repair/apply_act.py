@@ -4,8 +4,6 @@ The signature is verified, the action is recorded, and then it is applied. Rulin
 review or command, and workers verify those signatures again.
 """
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from typing import Any, Final

@@ -3,8 +3,6 @@
 An agent's status does not get this, because those commands may be another agent's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

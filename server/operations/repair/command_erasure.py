@@ -1,7 +1,5 @@
 """Erases everything that is attached to one command: its arguments, title, results and the systems' messages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 

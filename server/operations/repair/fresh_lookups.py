@@ -1,7 +1,5 @@
 """Asks the external systems about a review now, for the terminal. This needs their credentials."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """Finds what would make admission refuse any undo or withdrawal of a command, so that no page offers one."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from _remit.error_codes import ErrorCode

@@ -1,7 +1,5 @@
 """Proposals made by operators: repeats and withdrawals. They need no token but pass the usual admission checks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial

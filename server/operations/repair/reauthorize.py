@@ -1,7 +1,5 @@
 """Signs new authorizations for the remaining steps of a command, or of every unfinished call of a plan."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

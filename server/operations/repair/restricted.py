@@ -1,7 +1,5 @@
 """Explains which freeze or revocation refuses a person's undo or withdrawal, and how to go on safely."""
 
-from __future__ import annotations
-
 from capabilities.resources import AGENT_PREFIX
 from execution.proposal import Proposal
 from execution.store.access import authority

@@ -1,7 +1,5 @@
 """Words a review as a question, and its verdicts as answers."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple, assert_never
 

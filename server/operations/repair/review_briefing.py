@@ -1,7 +1,5 @@
 """The facts with which a review begins, in the console and in the terminal. They come from the journal alone."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

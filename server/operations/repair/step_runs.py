@@ -3,8 +3,6 @@
 Like a withdrawal, the run is that person's own proposal, so it does not depend on the access of the article's agent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import partial

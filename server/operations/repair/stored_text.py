@@ -1,7 +1,5 @@
 """Finds the commands that hold a text, for an erasure. It reads every command, because no index has their values."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Undos that operators propose. They need a signed request instead of a token, and an approval as usual."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial

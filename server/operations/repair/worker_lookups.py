@@ -1,7 +1,5 @@
 """Asks a worker to look up a review's steps again, for the console, which must not hold the systems' credentials."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

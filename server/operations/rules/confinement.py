@@ -4,8 +4,6 @@ A tool must show that it can be confined. An argument whose meaning is unknown c
 covers only calls without it, and does not cover a tool that requires it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

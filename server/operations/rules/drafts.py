@@ -1,7 +1,5 @@
 """Builds the terms of a rule for new drafts on WordPress sites."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Builds, checks and describes the limits that an approval rule sets on the facts of a connector's preview."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence

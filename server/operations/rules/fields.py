@@ -1,7 +1,5 @@
 """Checks the fields that an approval rule names against the intent's argument schema."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

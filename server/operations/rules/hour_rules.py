@@ -4,8 +4,6 @@ Each server gets one ordinary rule: for this agent, and for those tools that the
 repository or site.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial

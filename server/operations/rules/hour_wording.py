@@ -1,7 +1,5 @@
 """Tells an approver what "Allow for an hour" allows, in the console and in a terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Says which folders, repositories and sites may be offered for a rule that covers a whole server."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath

@@ -1,7 +1,5 @@
 """Derives a rule from an approved call, for a job that makes exactly that call again under new request IDs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

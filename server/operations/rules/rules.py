@@ -1,7 +1,5 @@
 """Adds, lists and revokes approval rules, for the command line and the console."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Works out which tools an approval rule covers, and which of their arguments must stay inside a folder."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The rule keeps a wrapped tool's paths in folders. For a connector's write, it keeps the facts of the preview instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final

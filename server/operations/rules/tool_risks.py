@@ -1,7 +1,5 @@
 """Says what the calls that a rule approves can do for good, as far as that follows from their tools."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Names the approval rules that let an agent make the changes that are being undone."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

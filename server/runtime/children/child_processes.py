@@ -1,7 +1,5 @@
 """Starts the processes of `remit up`, relays their logs, restarts those that exit, and stops them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -5,8 +5,6 @@ read, a thread started or a connection opened, and it does nothing but fork. A r
 therefore inherits as little as the first one. The fork server exits when `remit up` does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

@@ -3,8 +3,6 @@
 The child exits when its stdin pipe closes, so it stops even if the parent is killed. Its state is kept in the home.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

@@ -1,7 +1,5 @@
 """Starts, waits for and stops child processes, for `remit up`, the sandbox and the demo."""
 
-from __future__ import annotations
-
 import asyncio
 from asyncio.subprocess import PIPE, Process
 from collections.abc import Callable, Mapping, Sequence

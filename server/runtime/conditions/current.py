@@ -1,7 +1,5 @@
 """Combines what checks and jobs have recorded with what waiting commands have seen."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from execution.catalog import Catalog

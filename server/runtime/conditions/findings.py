@@ -1,7 +1,5 @@
 """Turns the result of a system's check into a report with a cause and a fix."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple

@@ -3,8 +3,6 @@
 A worker reports each item as a condition. The console records the decision on the audit trail, where workers find it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from typing import Final
 

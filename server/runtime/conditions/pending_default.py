@@ -1,7 +1,5 @@
 """A safer default that an existing home cannot get by itself. `server.setup.pending_defaults` collects them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -1,7 +1,5 @@
 """Lets a background job report that a system has changed in a way that needs a person. Both raise StoreError."""
 
-from __future__ import annotations
-
 from execution.core.decisions.outage import SYSTEM_CHANGED
 from execution.store.fleet import conditions
 from execution.store.fleet.conditions import ConditionReport

@@ -1,7 +1,5 @@
 """Finds the systems that commands are waiting for."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

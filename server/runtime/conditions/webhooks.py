@@ -1,7 +1,5 @@
 """The condition of an agent's webhook that keeps failing."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from capabilities.resources import AGENT_PREFIX

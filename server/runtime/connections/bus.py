@@ -1,7 +1,5 @@
 """Chooses the command bus: the configured one, otherwise LISTEN/NOTIFY on PostgreSQL and a file on SQLite."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager

@@ -1,7 +1,5 @@
 """Wall time from the PostgreSQL server, so that all machines agree on leases, expiry and quota days."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """Lets the store reread a configured PostgreSQL URL when its password is rotated."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from execution.store.drivers import logins

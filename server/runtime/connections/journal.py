@@ -3,8 +3,6 @@
 An empty journal knows none of the earlier commands, so it would run repeated proposals again and forget revocations.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -4,8 +4,6 @@ Such a process changes commands rarely, so it borrows one of its journal's conne
 That leaves the database's connections to others.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import TYPE_CHECKING, Final

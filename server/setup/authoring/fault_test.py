@@ -6,8 +6,6 @@ truth, so a correct intent ends each scenario as it ends its baseline: the run w
 To reach a compensation, the test rejects the pivot. Timers are skipped, but a lookup gets its `lag_s` in real time.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Counts the effects that the probe recorded, and says what is wrong or could not be established."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum

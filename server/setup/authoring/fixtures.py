@@ -1,7 +1,5 @@
 """What the author supplies to a fault test: fresh arguments for each scenario, and an independent count of effects."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import shlex

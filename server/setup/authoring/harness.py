@@ -1,7 +1,5 @@
 """`remit.testing.Harness`: one worker with an in-memory journal, a clock that skips waits, and injected faults."""
 
-from __future__ import annotations
-
 import sys
 import traceback
 import warnings

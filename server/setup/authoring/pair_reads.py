@@ -3,8 +3,6 @@
 Only `remit intent check` does this. In a running Remit, such a mistake costs the diff and must not stop the server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from server.intents.declared.schema import require, suggest_spelling

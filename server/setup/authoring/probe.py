@@ -4,8 +4,6 @@ The probe sees the responses that it hides from the engine. It therefore knows w
 independently of the intent's lookups, and can tell when a lookup is wrong.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """The text of a new intent: for an HTTP API, in Python, or for tools of an MCP server."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

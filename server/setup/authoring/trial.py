@@ -3,8 +3,6 @@
 The proposal runs on the real engine with a temporary journal. Nobody approves it, so it stops at its page.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Awaitable, Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Finds valid declarations that are likely to behave differently from what their author expects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from adapters.upstream.calls import SCHEMA_CHANGED

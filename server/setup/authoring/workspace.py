@@ -1,7 +1,5 @@
 """Finds, creates and describes the intents that an author works on."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

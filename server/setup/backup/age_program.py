@@ -1,7 +1,5 @@
 """Runs the `age` program, for an installation without the package pyrage."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -5,8 +5,6 @@ the home's symbolic links. It has no `remit.db.incarnation`, so Remit always rec
 writes. A PostgreSQL journal is in it as a SQLite file too.
 """
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import io

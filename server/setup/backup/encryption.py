@@ -3,8 +3,6 @@
 That program also does the work where pyrage is missing. pyrage has no wheel for musl, so Remit cannot depend on it.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Copies the files that one role needs from a home, so that a gateway host never receives a production credential."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator, Mapping

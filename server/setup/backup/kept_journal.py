@@ -1,7 +1,5 @@
 """Prepares an unpacked backup for the journal that it will use: its own copy, or one that has survived."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from pathlib import Path

@@ -3,8 +3,6 @@
 Remit cannot tell a move from a restore, so it relies on that statement, unless it has evidence of lost history.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Moves a home's journal from SQLite to PostgreSQL. After an interruption, running it again finishes the move."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

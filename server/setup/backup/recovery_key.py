@@ -1,7 +1,5 @@
 """Decides when a backup needs a key, and keeps the home's copy of the recovery key."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

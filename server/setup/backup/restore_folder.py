@@ -1,7 +1,5 @@
 """The folder in which a restore unpacks every key and secret. It must not outlive the restore, however that ends."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

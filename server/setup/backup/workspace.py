@@ -3,8 +3,6 @@
 It holds plain text, so it is inside the home. Only a backup that will not be encrypted may be built elsewhere.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import shutil

@@ -7,8 +7,6 @@ Authorization header itself; clients that cannot are refused.
 `profiles` has what differs between the clients.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Looks values up in a client's parsed configuration, in which people may have written anything."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

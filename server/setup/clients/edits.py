@@ -1,7 +1,5 @@
 """Adds single settings to a client's files, and takes them back without touching the rest of the text."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from copy import deepcopy

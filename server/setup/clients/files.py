@@ -4,8 +4,6 @@ People edit these files by hand, so the rest of the text stays as it is, includi
 endings and the encoding. A file that cannot be parsed is not changed.
 """
 
-from __future__ import annotations
-
 import glob
 import json
 import re

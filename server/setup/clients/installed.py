@@ -1,7 +1,5 @@
 """Remembers into which clients' files a home was installed, so that `remit doctor` notices a lost entry."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Remembers the client entries that `remit wrap --from` took out, and recognizes entries of wrapped servers."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -4,8 +4,6 @@ To support another client, add a member to `McpHost`, a subclass of `ClientProfi
 settings that restrict tools, also give it a module in `server/setup/wrapping/client_settings`.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

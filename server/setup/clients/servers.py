@@ -3,8 +3,6 @@
 The rest of the text stays as it is. Every edit is parsed and compared with the intended result before it is saved.
 """
 
-from __future__ import annotations
-
 import glob
 import json
 import os

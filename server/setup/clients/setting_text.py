@@ -3,8 +3,6 @@
 These functions only propose a text. `ClientFile` parses it, and compares it with the intended result.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

@@ -1,7 +1,5 @@
 """Lets a Windows program reach a Remit that runs in the Windows Subsystem for Linux."""
 
-from __future__ import annotations
-
 import getpass
 import shutil
 import subprocess

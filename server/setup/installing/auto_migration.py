@@ -1,7 +1,5 @@
 """Migrates a SQLite home when `remit up` starts. A PostgreSQL journal is shared, so it needs `remit migrate`."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Finds the files that a home's database connectors open, without loading their libraries."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Names the rules of an earlier release whose triggers reach other tables, and fixes those tables at the upgrade."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The home is built in a temporary directory and renamed into place, so a crash or
 Nothing is overwritten, and the files are private to the current user.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

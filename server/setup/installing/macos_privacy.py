@@ -1,7 +1,5 @@
 """Finds the folders and hosts for which macOS asks the user. A launchd job lacks the terminal's permissions."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import sys

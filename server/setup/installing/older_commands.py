@@ -3,8 +3,6 @@
 The journal is not migrated yet, so only columns that every schema has are read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 

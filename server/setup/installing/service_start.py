@@ -1,7 +1,5 @@
 """Starts a service, waits until Remit is ready, and finds the cause if it is not."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from pathlib import Path

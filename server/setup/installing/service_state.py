@@ -3,8 +3,6 @@
 A service manager knows only that a process exists. It cannot say whether Remit serves, or why it does not.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from importlib import metadata

@@ -1,7 +1,5 @@
 """Saves a site's settings and secrets in an existing home."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Mapping
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Points a WordPress site's section at another URL. Articles belong to the site's name, so they keep their history."""
 
-from __future__ import annotations
-
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from functools import partial

@@ -1,7 +1,5 @@
 """Publishes the console inside a Tailscale network, which gives it a host name and a certificate without a domain."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Takes a wrapped server out of a home: its waiting commands, rules, settings, secrets and file. History stays."""
 
-from __future__ import annotations
-
 import asyncio
 import stat
 import tomllib

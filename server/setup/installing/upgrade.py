@@ -4,8 +4,6 @@ A command must finish on the saga definition it started with. `remit upgrade --c
 missing. Workers skip such commands, and alert operators if no other worker picks them up.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """Defines and controls the service that runs `remit up` at login: a systemd user unit or a launchd agent."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import plistlib

@@ -1,7 +1,5 @@
 """Sends the operator to an authorization page, and receives the browser's redirect on loopback or from the terminal."""
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import sys

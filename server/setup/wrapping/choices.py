@@ -1,7 +1,5 @@
 """Compares a server's tools with its file, names the new ones, and suggests a mode for each."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

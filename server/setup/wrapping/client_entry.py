@@ -1,7 +1,5 @@
 """Works out how a client starts or reaches one of its servers. Each client has its own keys and variables."""
 
-from __future__ import annotations
-
 import getpass
 import os
 import re

@@ -1,7 +1,5 @@
 """Says what a server had in its client, and no longer has behind Remit. Its roots are in `client_roots`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

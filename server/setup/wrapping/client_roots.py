@@ -1,7 +1,5 @@
 """Chooses the roots of a moved server. Many clients offer the open project as a root, which replaces its folders."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reads the OAuth settings of a client's entry, so that Remit asks for no more access than the client did."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Collection, Mapping

@@ -1,7 +1,5 @@
 """Lists the tools of a server that a client is configured with, and gives that server a valid name."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

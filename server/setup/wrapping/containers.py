@@ -1,7 +1,5 @@
 """Recognizes a server that runs in a container, and the folders of this computer that it mounts."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

@@ -4,8 +4,6 @@ Servers resolve relative file names in that folder, and many confine their tools
 or a tool could read the signing keys or overwrite the settings.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

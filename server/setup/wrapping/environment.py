@@ -1,7 +1,5 @@
 """Sorts a stdio server's variables into plain settings and secrets. Only secrets are removed from results."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from typing import Final

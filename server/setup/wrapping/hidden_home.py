@@ -1,7 +1,5 @@
 """Decides whether a new stdio server can run with the home hidden from it (`hide_home`)."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -3,8 +3,6 @@
 Each file is replaced atomically, and all are put back if the home does not load afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

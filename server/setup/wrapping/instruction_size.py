@@ -1,7 +1,5 @@
 """Warns if a home's servers have more instructions than clients pass on to a model."""
 
-from __future__ import annotations
-
 from server.configuration.loader import Config
 from server.gateway.texts.server_instructions import SERVERS_CHARS_MAX, servers_left_out
 from server.setup.clients.moved_entries import wrapped_systems

@@ -1,7 +1,5 @@
 """Signs a person's computer in to a shared Remit server, with the MCP SDK's OAuth client."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import logging

@@ -4,8 +4,6 @@ Only the server knows which of its settings are limits, so none is dropped unask
 none goes to another program or origin.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping

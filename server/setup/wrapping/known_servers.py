@@ -1,7 +1,5 @@
 """Recognizes MCP servers for the systems that Remit has a connector for, and pins a Kubernetes server's context."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

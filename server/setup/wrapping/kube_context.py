@@ -1,7 +1,5 @@
 """Turns a kubeconfig context into the settings and secrets of the Kubernetes connector."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

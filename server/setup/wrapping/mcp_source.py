@@ -1,7 +1,5 @@
 """Lists the tools of an MCP server for `remit wrap`. It calls none of them."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

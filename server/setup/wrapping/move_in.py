@@ -4,8 +4,6 @@ An entry is saved in the home before it leaves the file, and is back in the file
 that is interrupted can therefore be run again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Recognizes an optional argument that makes a write conditional on the object's version."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

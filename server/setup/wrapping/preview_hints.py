@@ -1,7 +1,5 @@
 """Tells an operator how the calls on a page could get a preview. The hints are neither signed nor sent to agents."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests a shipped system with the operator's answers, and saves it in a home. The home changes only after the test."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 import tomllib

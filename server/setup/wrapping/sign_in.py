@@ -1,7 +1,5 @@
 """Signs an operator in to a hosted MCP server with the MCP SDK's OAuth client."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

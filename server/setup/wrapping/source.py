@@ -1,7 +1,5 @@
 """What `remit wrap` learns from an MCP server or an API description."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@ A read loses an optional argument that names an output file. Searches, listings,
 that need approval get `run_each_time`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

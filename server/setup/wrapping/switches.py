@@ -4,8 +4,6 @@ A tool is judged by its verb and its description, whatever kind of thing it sele
 waits for its server, so a verb with other common meanings, such as `select`, counts only if the description agrees.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The text of a wrapped server's file. An update keeps the operator's keys and comments."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Finds the wrapped servers whose files are older than the approval of reads that are given a URL."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Finds a token in a URL, and saves it as a secret. Some hosted servers and APIs have no other credential."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

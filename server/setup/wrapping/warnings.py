@@ -1,7 +1,5 @@
 """What the operator should know about a wrapped server's file after `remit wrap` has written it."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from collections.abc import Iterator, Mapping, Sequence

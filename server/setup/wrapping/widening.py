@@ -1,7 +1,5 @@
 """Names what agents can reach after a system was wrapped again, and could not reach before. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -5,8 +5,6 @@ and the agent retries. A naive tool then faces the same lost response. Every rep
 journal or the sandbox. The script is in `story`, and those of the other demos in the `*_story` modules.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

@@ -4,8 +4,6 @@ It holds no credentials; the server reads the token file on every call. It reads
 per line from stdin and writes one result per line to stdout.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """The services, proposals and expected effects of `remit demo provisioning` and `remit demo order`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -1,7 +1,5 @@
 """Helpers for running `remit` commands and agent calls in the demo."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from pathlib import Path

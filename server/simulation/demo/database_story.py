@@ -1,7 +1,5 @@
 """The script of the database demo: a forgotten WHERE is stopped, and the corrected change survives a kill."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import ExitStack
 from dataclasses import dataclass

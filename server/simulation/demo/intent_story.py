@@ -1,7 +1,5 @@
 """The script of the order and provisioning demos: one command survives a kill, and another is compensated."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from functools import partial

@@ -4,8 +4,6 @@ It posts the article and emails the team. It keeps no state, so it treats a time
 next call.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import sys

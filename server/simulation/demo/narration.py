@@ -1,7 +1,5 @@
 """Prints the demo's progress. Uses colour only on a terminal, and prints nothing with `--json`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

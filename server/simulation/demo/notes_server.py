@@ -4,8 +4,6 @@ It has those tools of the reference filesystem server that its profile uses. Eve
 If `FOLDER.hold` contains such a line, that change is made but gets no response.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -1,7 +1,5 @@
 """The script of the plan demo: a job fails and is rolled back, a corrected one survives a kill, and is then undone."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from pathlib import Path

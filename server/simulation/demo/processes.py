@@ -1,7 +1,5 @@
 """Manages the demo's child processes. Each has a log, and all are stopped however the demo ends."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

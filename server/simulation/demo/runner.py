@@ -1,7 +1,5 @@
 """Runs a demo script in a new home, cleans up however it ends, and reports the result."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

@@ -1,7 +1,5 @@
 """Controls the sandbox from the demo: withholds a response and counts effects."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import dataclass

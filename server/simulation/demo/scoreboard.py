@@ -1,7 +1,5 @@
 """Counts the effects in the sandbox and compares them with the expected counts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final

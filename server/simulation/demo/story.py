@@ -1,7 +1,5 @@
 """The demo script: one article, four calls and a lost response, with and without Remit."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

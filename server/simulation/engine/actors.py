@@ -1,7 +1,5 @@
 """Drives a schedule from outside: sends the agents' proposals and injects the scenario's faults."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """The in-memory journal that consecutive schedules reuse, because creating one costs more than running a schedule."""
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Callable
 from typing import Any

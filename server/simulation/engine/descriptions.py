@@ -1,7 +1,5 @@
 """Descriptions for the text output of `remit simulate` and `remit prove`. JSON output uses the stable enum values."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from server.simulation.engine.monitors.witness import Invariant

@@ -1,7 +1,5 @@
 """Builds the virtual clock, fake systems, catalog and engine settings for one scenario."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """The fault profiles ("worlds") of `remit simulate --world`. Each makes one kind of fault frequent."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """Starts, kills and restarts the simulated workers and gateway, and connects them through a lossy bus."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

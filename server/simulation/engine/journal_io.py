@@ -5,8 +5,6 @@ the database's write lock. A process can die just before a commit (nothing is st
 stored but not acknowledged).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

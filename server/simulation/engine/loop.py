@@ -6,8 +6,6 @@ seed decides the order between processes. A paused process runs no callbacks unt
 runs again, not even `finally` blocks, as after `kill -9`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import warnings

@@ -1,7 +1,5 @@
 """The cases of `remit prove`: the complete protocol, and variants that each omit one rule and must fail."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final

@@ -6,8 +6,6 @@ after the connection was opened. Only a `lying` wire exceeds its `Bounds`, and t
 result is detected.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Callable, Mapping

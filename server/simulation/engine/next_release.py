@@ -4,8 +4,6 @@ It inserts a step that reserves the article's URL, and the following step depend
 wrong version's definition therefore has a visible effect.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

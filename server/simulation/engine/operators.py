@@ -1,7 +1,5 @@
 """Simulated operators who approve and rule, and editors who change the site directly."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import Counter

@@ -1,7 +1,5 @@
 """The interfaces through which the participants of a schedule call each other."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Protocol
 

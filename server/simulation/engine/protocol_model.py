@@ -11,8 +11,6 @@ when the attempt was older than Q = W + P + D + M + S. If H is known, H + M + S 
 time. One tick is the smallest unit, so "older than" is exact.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass

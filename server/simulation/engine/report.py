@@ -1,7 +1,5 @@
 """Runs many seeds in one or all fault profiles and reports the results."""
 
-from __future__ import annotations
-
 import gc
 import multiprocessing
 import shutil

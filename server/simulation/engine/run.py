@@ -4,8 +4,6 @@ This is the simulation's composition root: it connects the real admission, worke
 virtual time and seeded randomness.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import logging

@@ -1,7 +1,5 @@
 """Generates a schedule's proposals, operators, systems and faults from its seed."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from random import Random

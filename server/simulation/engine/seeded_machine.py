@@ -1,7 +1,5 @@
 """Deterministic clock, id generator and random source."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Final
 

@@ -3,8 +3,6 @@
 Each kind of random choice has its own stream derived from the seed, so removing one element does not change the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import fields, replace
 from typing import Any, Final

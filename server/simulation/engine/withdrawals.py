@@ -1,7 +1,5 @@
 """Withdraws an article at a random moment and checks the result at the end of the schedule."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import Final

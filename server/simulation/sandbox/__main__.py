@@ -5,8 +5,6 @@ incomplete_s, max_run_s and accounts (application passwords by login). The proce
 it also stops when standard input closes, so it cannot outlive a parent that holds the pipe.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib

@@ -3,8 +3,6 @@
 Errors use the WordPress format {code, message, data: {status}}: 401 if anonymous, 403 if a capability is missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final

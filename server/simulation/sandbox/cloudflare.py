@@ -4,8 +4,6 @@ The cache stores every page served with status 200 until it is purged, so it ser
 `CF-Cache-Status`, `Age` and `Date` headers. It ignores the client's Cache-Control header.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

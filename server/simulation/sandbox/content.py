@@ -3,8 +3,6 @@
 This covers only what the conformance suite compares with WordPress. See wp-includes/formatting.php and kses.php.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The database demo's SQLite file, and the locks with which the demo stops a worker right after its commit."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from pathlib import Path

@@ -29,8 +29,6 @@ after it was processed
     pause_after_commit          no response until the faults are cleared; the file `signal` is created meanwhile
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

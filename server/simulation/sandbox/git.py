@@ -3,8 +3,6 @@
 Objects have the same bytes and IDs as in Git. Branches and pull requests keep their history to simulate stale reads.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sqlite3

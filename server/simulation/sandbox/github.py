@@ -4,8 +4,6 @@ Responses follow docs.github.com (Git database, Pulls, Troubleshooting), also wh
 conformance suite differs from that documentation.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping

@@ -4,8 +4,6 @@
 and those of the wrong type are rejected.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 from typing import Final

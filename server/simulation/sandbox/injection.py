@@ -1,7 +1,5 @@
 """Applies the faults of `server.simulation.sandbox.faults` to the requests of any fake HTTP service."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

@@ -3,8 +3,6 @@
 As in WordPress, an upload writes the row first, and the alt text and image sizes afterwards.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Mapping

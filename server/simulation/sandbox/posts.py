@@ -3,8 +3,6 @@
 As in WordPress, terms, the featured image and meta are written after the row, and are lost if the process dies between.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The ERP and the entitlement service do not deduplicate, so a request that is sent twice shows up as two rows.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

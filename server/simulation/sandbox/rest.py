@@ -1,7 +1,5 @@
 """Request parsing and response building shared by the sandbox's REST endpoints."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ GET    /__wait?kind=K&timeout_s=T      200 once a fault of that kind has trigger
 GET    /__effects                      list all recorded effects
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass

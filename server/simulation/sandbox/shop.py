@@ -1,7 +1,5 @@
 """Serves a `MemoryShop` over the contract in docs/reference/bundled-intents.md: `FakeServer(shop_service(shop))`."""
 
-from __future__ import annotations
-
 from adapters.http.responses import parse_object
 from execution.bundled.orders.memory import MemoryShop
 from execution.core.events import canonical

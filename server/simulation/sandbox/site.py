@@ -3,8 +3,6 @@
 The endpoints are in `posts`, `media` and `terms`. Caching and fault injection are applied in `running`.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re

@@ -4,8 +4,6 @@ Faults match `SMTP MAIL`, `SMTP RCPT someone@example.test` or `SMTP DATA`. The k
 reset_before, hang and delay, and, after the message is stored, drop_after, reset_after and hang_after.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from email.parser import BytesHeaderParser

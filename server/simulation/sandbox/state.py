@@ -4,8 +4,6 @@ Every version of a post or image is kept with its time, to simulate stale reads.
 one ID sequence.
 """
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import Iterator

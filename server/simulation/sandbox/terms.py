@@ -1,7 +1,5 @@
 """The /categories and /tags endpoints of the sandbox site, modelled on WP_REST_Terms_Controller."""
 
-from __future__ import annotations
-
 from html import escape, unescape
 
 from capabilities.strict_json import JsonValue

@@ -4,8 +4,6 @@ A request with a bad signature or timestamp gets 401 and is not recorded. Every 
 so duplicates are visible.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

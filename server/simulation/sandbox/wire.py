@@ -6,8 +6,6 @@
 Like PHP behind a reverse proxy, a request keeps running when its client disconnects.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

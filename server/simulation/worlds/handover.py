@@ -3,8 +3,6 @@
 Between the attempts, an operator revokes the agent, and another tool edits, reverts or deletes the object.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 It has preconditions, dry runs and the owners of updated fields. It has no controllers and no server-side apply.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Iterator, Mapping

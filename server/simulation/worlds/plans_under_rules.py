@@ -1,7 +1,5 @@
 """An agent's plan starts under a rule, which may run out or be revoked, while people and the agent stop the plan."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

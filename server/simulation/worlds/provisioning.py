@@ -5,8 +5,6 @@ Searches lag, the services refuse some writes, and applications change while the
 The form with one SQL database is not simulated. Its integration tests lose each response instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Callable, Iterator, Sequence

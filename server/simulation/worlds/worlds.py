@@ -1,7 +1,5 @@
 """The intent worlds that `remit simulate --world` offers."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from server.simulation.engine.intents.added_steps import AddedStepWorld

@@ -1,7 +1,5 @@
 """A process that accepts sagas for ever and prints each id once it is acknowledged, until somebody kills it."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import sys

@@ -1,7 +1,5 @@
 """Small sagas, units and stores for the tests of the store."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A PostgreSQL server for a test run: its own data, a socket in a temporary folder, no network."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

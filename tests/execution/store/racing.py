@@ -4,8 +4,6 @@
 status is the number of those that failed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

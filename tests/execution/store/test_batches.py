@@ -1,7 +1,5 @@
 """Group commit: order, losers, lost commits, overload, closing; and the executor without threads."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A restored backup, a copied home and a lost side file are noticed; an ordinary restart is not."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

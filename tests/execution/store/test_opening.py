@@ -1,7 +1,5 @@
 """First starts, migrations, and files that are not ours."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import stat

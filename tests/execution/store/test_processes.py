@@ -1,7 +1,5 @@
 """Several processes on one file, and processes that are killed."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import select

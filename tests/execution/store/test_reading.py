@@ -1,7 +1,5 @@
 """Snapshots beside the writer, and callers who stop waiting for them."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import threading

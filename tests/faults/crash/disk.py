@@ -5,8 +5,6 @@ torn at a sector's boundary, or only the size has grown; none depends on another
 new, renamed or removed) persist in their order, up to any of them, all of them only once the folder itself was synced.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from collections.abc import Iterator

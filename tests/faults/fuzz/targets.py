@@ -4,8 +4,6 @@ Each accepts its bytes or raises its documented error. Any other exception, a br
 failure.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re

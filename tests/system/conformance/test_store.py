@@ -1,7 +1,5 @@
 """One suite for every engine the store runs on: commits, guards, fences, locks, authority, verification."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Smoke tests that keep `make bench` working."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -6,8 +6,6 @@ random ID, cannot be recognized, so those rows are skipped.
 
 # ruff: noqa: S608 (names are quoted)
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ This is an invertible Bloom lookup table. Each number is added to one cell in ea
 table is subtracted, a cell that holds a single number gives it away, and removing that number frees other cells.
 """
 
-from __future__ import annotations
-
 import base64
 import struct
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Tells the approver what happens to rows that the application changes while the batches run."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.batches.choice.previewed import guarded_columns

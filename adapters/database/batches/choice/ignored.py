@@ -1,7 +1,5 @@
 """The columns whose changes a DELETE was told not to count."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from adapters.database.batches.target import Target

@@ -7,8 +7,6 @@ batch subtracts the rows that it deletes. Any other difference is the applicatio
 
 # ruff: noqa: S608 (names are quoted, and the agent's statement was screened)
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final

@@ -7,8 +7,6 @@ to them.
 
 # ruff: noqa: S608 (the agent's own SQL is put into queries that the database keeps from writing)
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections import Counter

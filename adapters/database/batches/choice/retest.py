@@ -5,8 +5,6 @@ earlier batches cannot have affected. For the others, it checks that the row is 
 A DELETE always checks that, for the whole row and for those around it, and an UPDATE for the values that it replaces.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Finds out why a batch of a DELETE has left some of its chosen rows, from the checksums of their columns."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ A change that is too large to list gives only the rows that the agent's queries 
 
 # ruff: noqa: S608 (the agent's own SQL is put into queries that the database keeps from writing)
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, and the agent's statement was screened)
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

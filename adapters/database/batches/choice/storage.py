@@ -1,7 +1,5 @@
 """Keeps the chosen rows in the marker table, in encrypted portions of which Remit holds one at a time."""
 
-from __future__ import annotations
-
 import json
 import zlib
 from collections.abc import Iterator, Sequence

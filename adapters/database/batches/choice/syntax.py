@@ -1,7 +1,5 @@
 """Recognizes a test for absent rows, and puts long lists of values into a statement."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Decides which values tell a DELETE that the application has been at work. Earlier batches must not change them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NotRequired, TypedDict
 

@@ -1,7 +1,5 @@
 """How a server carries out foreign keys, and the order in which it follows those of a DELETE."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 from typing import Final

@@ -3,8 +3,6 @@
 `information_schema` leaves out the triggers and foreign keys for which a login has no privilege, without any error.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

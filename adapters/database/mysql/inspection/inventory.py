@@ -1,7 +1,5 @@
 """Calls the catalog procedure, and holds what it says about one database."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final

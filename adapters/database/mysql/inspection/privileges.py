@@ -1,7 +1,5 @@
 """Reads the output of SHOW GRANTS, which unlike `information_schema` includes a login's active roles."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator

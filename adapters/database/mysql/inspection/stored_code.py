@@ -4,8 +4,6 @@ MySQL's catalog drops the escapes in a trigger's strings, so the code cannot be 
 comments therefore count too. Code that a trigger runs cannot build SQL as text, so no name is hidden that way.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

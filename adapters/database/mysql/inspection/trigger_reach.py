@@ -1,7 +1,5 @@
 """Follows a trigger through routines, views and further triggers to the tables that it may change."""
 
-from __future__ import annotations
-
 from adapters.database.connection.session import Session
 from adapters.database.mysql.inspection.inventory import Inventories
 from adapters.database.mysql.inspection.stored_code import (

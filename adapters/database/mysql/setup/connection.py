@@ -1,7 +1,5 @@
 """The connections of setup. Each lasts for one step, so none is idle while the operator reads the plan."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Final

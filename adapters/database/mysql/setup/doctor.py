@@ -1,7 +1,5 @@
 """What `remit doctor` checks on MySQL and MariaDB."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.connection.client import Database

@@ -1,7 +1,5 @@
 """The owner's procedure through which workers read the schema, and grant new tables to Remit's reader and writer."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.following.granter import OTHER_GENERATION, REVISION

@@ -1,7 +1,5 @@
 """Follows migrations on MySQL and MariaDB, where only the owner's procedure sees a table that is not granted."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections import defaultdict

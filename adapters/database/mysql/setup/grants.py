@@ -1,7 +1,5 @@
 """Reads a login's own rights, including those of its active roles."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

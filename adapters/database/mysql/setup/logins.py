@@ -1,7 +1,5 @@
 """Tries the reader and the writer as a worker would, and checks their rights."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

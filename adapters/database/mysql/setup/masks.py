@@ -6,8 +6,6 @@ need SUPER while the server writes a binary log.
 
 # ruff: noqa: S608 (names are quoted, and values are escaped as literals)
 
-from __future__ import annotations
-
 from adapters.database.mysql.names import (
     is_masking_view,
     literal,

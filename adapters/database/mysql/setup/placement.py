@@ -5,8 +5,6 @@ its backups. A replica with `replicate-wild-do-table=shop.%` skips the creation 
 the procedure, to which table filters do not apply. That pattern does match a database whose name starts with `shop.`.
 """
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 from typing import Final

@@ -3,8 +3,6 @@
 Each statement commits by itself, so whatever can be checked is checked before the first one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import aclosing, contextmanager

@@ -1,7 +1,5 @@
 """Chooses how the certificate of a remote server is checked, if its URL names no check."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Checks that a read replica is another server, which has copied what setup created on the primary."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -4,8 +4,6 @@
 names. Such a replica may have neither Remit's database nor its logins, so it must skip the statements about those.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

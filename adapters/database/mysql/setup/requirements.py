@@ -1,7 +1,5 @@
 """Refuses a server or an owner that setup cannot work with, before it changes anything."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

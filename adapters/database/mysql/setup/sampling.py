@@ -1,7 +1,5 @@
 """Samples the values of columns on MySQL and MariaDB."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The SQL that creates the logins, their grants, the marker table and the catalog procedure, and that removes them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """What setup reads about the server and the database, as the owner."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Reads a MySQL URL as providers and frameworks print it. No error repeats a part that could be a password."""
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import dataclass, field, replace

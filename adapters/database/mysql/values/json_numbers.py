@@ -3,8 +3,6 @@
 Its SQL parser is exact, so such numbers are set again from SQL literals.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

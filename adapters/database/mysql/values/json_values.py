@@ -1,7 +1,5 @@
 """Warns of the values inside MySQL's binary JSON that text cannot express, such as a DATE."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """Sends long values in pieces, because a whole statement must fit in `max_allowed_packet`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -6,8 +6,6 @@ no name of its own. A statement with one runs at the zone's current offset inste
 
 # ruff: noqa: S608 (the values are integers)
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

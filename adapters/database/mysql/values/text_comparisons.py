@@ -3,8 +3,6 @@
 It reads `abc` as 0. For a VARCHAR column or a function's result it warns of that, but for TEXT and BLOB it is silent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

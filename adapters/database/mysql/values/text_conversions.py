@@ -7,8 +7,6 @@ which CONCAT returns those columns. Only the warnings of that run are used.
 
 # ruff: noqa: S608 (names are quoted)
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Final
 

@@ -4,8 +4,6 @@ A value is carried as text that differs whenever the stored bytes do. Remit writ
 a conversion here decides what is stored.
 """
 
-from __future__ import annotations
-
 import re
 from array import array
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """MySQL assigns from left to right, so in `SET a = a + 1, b = a` the second `a` is the new value."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 

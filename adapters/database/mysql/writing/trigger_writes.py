@@ -1,7 +1,5 @@
 """Tells which actions triggers can take on each table, through further triggers and cascades."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import cast

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (only constants and quoted names are inserted)
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Whether each connector's login can do its work."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.postgresql.maintenance.functions import NAMES

@@ -5,8 +5,6 @@ Only the login for maintenance may call them, because the reader and the writer 
 
 # ruff: noqa: S608 (only constants, quoted names and escaped literals are inserted)
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from adapters.database.postgresql.column_types import USER_SCHEMAS

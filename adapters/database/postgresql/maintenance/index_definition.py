@@ -1,7 +1,5 @@
 """Turns the arguments for an index into its definition, with only the catalog's names."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ name, and a lookup waits while the lock is held. Otherwise a valid index means s
 an invalid one, which is dropped at once, or else before the next attempt, or else by `drop_leftovers`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final

@@ -4,8 +4,6 @@ A statement can hold a secret in a string, a comment or a mistyped word, and the
 what is known to be harmless stays: keywords, the names in the catalog, short aliases, parameters and operators.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from typing import Final

@@ -3,8 +3,6 @@
 The approval covers the value that each moves to. A sequence past it stays as it is, so a resend needs no marker.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

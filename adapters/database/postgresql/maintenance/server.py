@@ -1,7 +1,5 @@
 """The client of both connectors. Maintenance is rare, so each call opens a connection of its own."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager

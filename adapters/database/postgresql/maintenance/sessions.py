@@ -1,7 +1,5 @@
 """Reads the database's sessions and their locks. It touches no table, so it works while tables are locked."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Final

@@ -1,7 +1,5 @@
 """The settings of the two connectors. Most come from the database's own section."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar, Self
 
 from pydantic import BaseModel, ConfigDict, Field, PrivateAttr, model_validator

@@ -1,7 +1,5 @@
 """Turns maintenance on for a database that is set up, without touching that setup's logins, grants or settings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """ANALYZE and VACUUM. Neither changes a row, so after a lost response they are simply sent again."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import psycopg

@@ -1,7 +1,5 @@
 """Finds the table that an agent names, among those that it can read. It locks none."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

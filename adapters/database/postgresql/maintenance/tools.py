@@ -1,7 +1,5 @@
 """Declares the two connectors. Every process of a home imports this, so it must not import what runs them."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Annotated, Any, Final, Literal
 

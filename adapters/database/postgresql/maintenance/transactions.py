@@ -1,7 +1,5 @@
 """Ends one transaction. Its process, the start of that process and its own start identify it, so a resend is safe."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import datetime
 from typing import Final

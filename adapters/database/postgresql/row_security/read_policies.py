@@ -1,7 +1,5 @@
 """Tells the agent when row security narrows a read, or makes it fail."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Tests the policies for an undo on the tables as the write leaves them, if they read what it changes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, and the conditions come from the catalog)
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace

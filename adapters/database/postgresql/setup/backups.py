@@ -4,8 +4,6 @@ It locks every table of the database, so a role that could dump before must be a
 holds copies of changed rows, so only a role that can read all rows of all tables gets it.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Sequence

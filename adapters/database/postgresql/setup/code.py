@@ -1,7 +1,5 @@
 """Finds the names in a function's source. PostgreSQL records no dependencies for those."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

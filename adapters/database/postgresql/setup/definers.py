@@ -1,7 +1,5 @@
 """Lets --include and --leave-out name SECURITY DEFINER functions."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (the query is put together from constants)
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from dataclasses import dataclass

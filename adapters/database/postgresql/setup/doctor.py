@@ -1,7 +1,5 @@
 """What `remit doctor` checks on PostgreSQL."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (the query is put together from constants)
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 

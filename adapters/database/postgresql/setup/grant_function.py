@@ -5,8 +5,6 @@ A login with WITH GRANT OPTION would be simpler, but a dump of its grants cannot
 
 # ruff: noqa: S608 (names are quoted, and values are escaped as literals)
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 

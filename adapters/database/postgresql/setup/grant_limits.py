@@ -4,8 +4,6 @@ They are PL/pgSQL, and use the function's parameters and variables. Workers reac
 `needs`, but the function cannot rely on that.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 # A row with an empty `part` stands for a whole table. A view's use of a whole row has no entry in pg_depend.

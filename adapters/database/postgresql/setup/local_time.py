@@ -1,7 +1,5 @@
 """Finds the time zone and the order of dates that the owner's role has, and that Remit's logins would not inherit."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import psycopg

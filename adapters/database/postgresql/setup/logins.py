@@ -1,7 +1,5 @@
 """Creates the reader and the writer within a provider's restrictions, and tries them as a worker would."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from time import sleep

@@ -6,8 +6,6 @@ the keyed hash of that row's column. Unlike a view, it blocks no migration.
 
 # ruff: noqa: S608 (names are quoted, and values are escaped as literals)
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from adapters.database.postgresql.masks import function_name

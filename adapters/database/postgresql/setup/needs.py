@@ -1,7 +1,5 @@
 """The privileges that the logins need beyond the tables themselves: for types, defaults, policies and triggers."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace

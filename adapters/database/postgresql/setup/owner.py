@@ -1,7 +1,5 @@
 """The connections with which setup acts as the database's owner."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

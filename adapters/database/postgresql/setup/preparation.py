@@ -1,7 +1,5 @@
 """Prepares a database for Remit with its owner's login: plans the SQL, runs it, and takes it back after a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace

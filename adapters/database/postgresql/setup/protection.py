@@ -1,7 +1,5 @@
 """Chooses the TLS mode of a remote server whose URL names none, or one that verifies nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

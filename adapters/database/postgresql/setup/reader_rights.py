@@ -1,7 +1,5 @@
 """The query for the reader's rights, in the form that `reader_problem` judges."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from adapters.database.postgresql.column_types import USER_SCHEMAS

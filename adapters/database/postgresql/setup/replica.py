@@ -1,7 +1,5 @@
 """Checks that a read replica is a physical standby. A logical subscriber has neither Remit's logins nor its grants."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

@@ -4,8 +4,6 @@ A publication FOR ALL TABLES includes each new table, but its definition is not 
 table stops at the first marker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Row security in setup: which tables it filters for Remit's logins, and the policies that show them all rows."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Samples the values of columns on PostgreSQL."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The SQL that creates the logins, their grants and the marker table, and the SQL that removes them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import groupby
 

@@ -1,7 +1,5 @@
 """What differs on Supabase, where the highest login owns neither the `auth` nor the `storage` schema."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """What setup reads from PostgreSQL's catalog."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Reads a PostgreSQL URL as people paste it. No error repeats a part that could be a password."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping, Sequence

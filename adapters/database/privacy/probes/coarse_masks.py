@@ -4,8 +4,6 @@ One chooses the rows that Remit must judge, and the others mask the commonest fo
 expressions mean the same in Python and on every server.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import groupby
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the conditions that a table's rows must meet to be reached by a statement."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import takewhile
 from typing import Any, Final

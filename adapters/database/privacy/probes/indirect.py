@@ -1,7 +1,5 @@
 """Refuses a probe of what PostgreSQL's functions and statistics return, because no shadow can mask their tables."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """A column that a statement looks into, and the secrets that its rows were found to hold."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Refuses a probe that would see the real value, in a write or in a query whose table cannot be shadowed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final

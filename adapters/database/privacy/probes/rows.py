@@ -2,8 +2,6 @@
 
 # ruff: noqa: S608 (names are quoted, and conditions are rebuilt from constants)
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the columns that a statement looks into, and the secrets in the rows that it can reach."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ Rows are named by their keys, so no secret becomes part of the query's text, whi
 
 # ruff: noqa: S608 (names are quoted, and values are escaped as literals)
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The expressions with which a database finds and masks the rows that have secrets."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Sequence
 from typing import ClassVar

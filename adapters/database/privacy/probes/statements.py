@@ -1,7 +1,5 @@
 """The statements of one call, as the search for probes needs them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

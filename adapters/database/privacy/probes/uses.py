@@ -4,8 +4,6 @@ A use is a probe unless it has one of the forms that this module shows to be pla
 subquery, a set operation or a later statement.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

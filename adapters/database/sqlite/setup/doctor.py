@@ -1,7 +1,5 @@
 """What `remit doctor` checks on SQLite."""
 
-from __future__ import annotations
-
 from adapters.database.connection.client import Database
 from adapters.database.setup.doctor import Doctor
 from remit import Rejected

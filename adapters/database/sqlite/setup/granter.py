@@ -1,7 +1,5 @@
 """Follows migrations on SQLite, where Remit itself enforces the decisions and nothing is granted."""
 
-from __future__ import annotations
-
 import hashlib
 import sqlite3
 from contextlib import closing

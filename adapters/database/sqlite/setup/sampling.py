@@ -1,7 +1,5 @@
 """Samples the values of columns on SQLite."""
 
-from __future__ import annotations
-
 import sqlite3
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What setup reads from SQLite's catalog."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from contextlib import suppress

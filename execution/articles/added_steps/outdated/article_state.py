@@ -1,7 +1,5 @@
 """Works out what has happened to an article since its steps were approved, from the journal and a read of its post."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final

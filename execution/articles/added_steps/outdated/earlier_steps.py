@@ -1,7 +1,5 @@
 """Finds what an article's commands and runs have done about some steps, and ends those steps for a new run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 The fence follows the lookup before a send, so a step whose earlier request has arrived is adopted and never gets here.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from functools import partial

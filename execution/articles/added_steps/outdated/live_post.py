@@ -1,7 +1,5 @@
 """Reads the post before a step is sent, because people can edit or hide it on the site without Remit."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -4,8 +4,6 @@ The step then cancels itself or asks again. This only spares a person a useless 
 refuse that approval. The article's command does it whenever it polls its steps.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 

@@ -5,8 +5,6 @@ reported. `html` and `blocks` are stored byte for byte. Content is rendered once
 result is frozen, so a library upgrade never changes approved bytes. Nothing here does I/O.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Images that an agent sends as `data:` URLs. They become stored artifacts, so the journal holds only their hashes."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from typing import Final

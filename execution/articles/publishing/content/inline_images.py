@@ -3,8 +3,6 @@
 The frozen content keeps the `artifact://` references. Substitution is deterministic, so a retry sends the same bytes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ WordPress adds `srcset`, the width and the height only to an image that has the 
 without a size gets the large one, as in the editor. Everything else stays byte for byte.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

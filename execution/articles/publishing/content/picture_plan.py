@@ -1,7 +1,5 @@
 """Plan the pictures of a proposal. Pure: whether a library item or a URL exists is left to the gates."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final

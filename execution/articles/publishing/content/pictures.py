@@ -4,8 +4,6 @@ The plan lists each source once. A gate finds it in the library or downloads it,
 found an item. Later steps read those receipts, so the same request is built on every attempt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The list of sources that `show_sources` adds for readers. Its anchors let a later edit find it again."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """What the approver of a library picture's alt text sees: the picture itself, and where the text will be used."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from execution.articles.ports.site_parts import ALT_TEXT_REACH, MEDIA, PICTURE_FIELD, part_kind

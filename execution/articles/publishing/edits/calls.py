@@ -1,7 +1,5 @@
 """An edit as one call of a plan: what the plan's approver sees, and what the plan's approval does not cover."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Mapping, Sequence

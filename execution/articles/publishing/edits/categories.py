@@ -1,7 +1,5 @@
 """The categories of an edit in a plan. Its own gates run only after the approval, so the plan's page checks them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from execution.articles.ports.categories import PRIMARY_CATEGORY, ManagesCategories

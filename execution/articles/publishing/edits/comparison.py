@@ -1,7 +1,5 @@
 """The two sides of an edit in a plan, under the names that the subject of its own approval would have."""
 
-from __future__ import annotations
-
 from html import unescape
 from typing import Any
 

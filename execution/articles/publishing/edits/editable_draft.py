@@ -4,8 +4,6 @@ Lookups do not expect these values. The draft's stamps record what the site stor
 alone is no change, and the pivot does not write it.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -4,8 +4,6 @@ A part has no draft, so nothing is written before the approval. The pivot writes
 values that the agent read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from html import unescape

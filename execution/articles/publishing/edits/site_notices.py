@@ -1,7 +1,5 @@
 """Checks the links and tags of an edit for a plan's page, because its own gates run only after the approval."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from execution.articles.ports.live_post import LivePost

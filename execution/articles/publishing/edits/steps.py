@@ -1,7 +1,5 @@
 """The steps and gates that serve both a post and another part of a site. An edit of such a part has no draft."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Lets the preview of an undo see a post as the earlier undos of its plan will leave it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

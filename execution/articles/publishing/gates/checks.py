@@ -4,8 +4,6 @@ A finding opens a review, where an operator continues or abandons the publicatio
 only if the site requires it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The pictures of a text that an editor has corrected. It names them by their URLs on the site."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ A script there would act with the approver's rights. An embed, a shortcode, a ba
 plugin adds therefore removes the link to the theme's preview. The editor shows no rendering, so it allows more.
 """
 
-from __future__ import annotations
-
 import re
 from html import unescape
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Validation of an edit. It is judged by what it changes, not by what the post already contained."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -3,8 +3,6 @@
 The receipt holds the values to send (`SITE_FIELDS`), the language, and a description of each for the approver.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field

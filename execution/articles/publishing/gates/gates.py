@@ -1,7 +1,5 @@
 """The gates before the pivot: validate the article and its draft, then ask for approval of exactly that."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import re

@@ -1,7 +1,5 @@
 """Notes on what the files of an article's pictures give away. Only files that Remit does not upload keep a position."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from typing import Any

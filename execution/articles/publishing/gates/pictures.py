@@ -7,8 +7,6 @@ A file is reused only if the post being replaced already shows it. Any other upl
 still waiting, whose rejection would delete it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final

@@ -4,8 +4,6 @@ Those drafts are read from the site, because Remit may not have seen the correct
 passage that the proposal has written again is no revert, and only its approval page mentions the correction.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The names of the author and the parent page that an editor chose in the draft, which stores only their IDs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from execution.articles.ports.site_structure import SiteEntry

@@ -1,7 +1,5 @@
 """The search result before and after a write, and the risks that the approver and the agent are told."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final

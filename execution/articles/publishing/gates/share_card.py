@@ -1,7 +1,5 @@
 """The card that social networks show for a link to a post, before and after a write. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from html import unescape

@@ -3,8 +3,6 @@
 An edit that publishes a hidden post shows all of them, because no reader has had them and perhaps no person has looked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 

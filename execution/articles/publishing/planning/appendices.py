@@ -3,8 +3,6 @@
 An edit replaces each one that it sends, removes each one that it clears, and otherwise keeps it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final

@@ -4,8 +4,6 @@ The result is planned like a whole article, so it has the same limits and steps.
 edit writes and what they held when the post was read.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Mapping

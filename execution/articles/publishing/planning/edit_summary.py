@@ -1,7 +1,5 @@
 """Say what an edit changes, from its frozen parameters and the read that it started from. No I/O."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from html import unescape

@@ -1,7 +1,5 @@
 """Apply the text changes of an edit to the post that the agent read. No I/O."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ Its base is the post as the edit left it, so it applies only while nobody has ch
 not rendered or validated again.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Freeze the proposed author, date, parent, comment status, custom fields and language. No I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Any, Final

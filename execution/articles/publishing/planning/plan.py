@@ -5,8 +5,6 @@ Problems that an operator may accept (a missing description, an invisible charac
 validation gate. An article keeps its URL: a later version without a `slug` uses the slug of the live version.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import unicodedata

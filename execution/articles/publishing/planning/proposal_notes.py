@@ -1,7 +1,5 @@
 """Notes on a proposal's plain fields and pictures. They restrict nothing, and the proposal stays as it was sent."""
 
-from __future__ import annotations
-
 import re
 from html import unescape
 from typing import Final

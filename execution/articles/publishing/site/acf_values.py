@@ -1,7 +1,5 @@
 """Check a proposed ACF value against its field's schema, and convert it to the type that the site expects. No I/O."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import date, datetime, time

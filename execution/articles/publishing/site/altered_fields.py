@@ -1,7 +1,5 @@
 """Custom fields that the site changes or drops when it saves them. Sending them again would not help."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What writing to an existing post does besides changing its fields. The approver and the agent are told each one."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 from urllib.parse import unquote

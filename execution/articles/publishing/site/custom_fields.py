@@ -1,7 +1,5 @@
 """Resolve a proposal's `custom_fields` to meta fields, ACF fields and terms. WordPress ignores a key that it lacks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final

@@ -4,8 +4,6 @@ Both look missing. A step that deletes something therefore trusts only the respo
 needs a missing object looks again before it opens a review.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

@@ -1,7 +1,5 @@
 """Downloads a picture for a copy of the article, which would lack that picture for good after one failure."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads the state of a proposal's draft, and decides what that state means for its approval."""
 
-from __future__ import annotations
-
 from _remit.error_codes import ErrorCode
 from execution.articles.ports.site_structure import Autosave
 from execution.articles.ports.wordpress import WordPress

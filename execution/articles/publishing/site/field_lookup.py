@@ -1,7 +1,5 @@
 """Turn proposed field values into those that the site stores."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Check that the former address of a moved page redirects, if the approver was told that it will."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -3,8 +3,6 @@
 That draft becomes the post, so they are published although Remit does not write them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

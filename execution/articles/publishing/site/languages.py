@@ -4,8 +4,6 @@ Polylang fixes a post's language when the post is created. If the post is then g
 Polylang copies that term, and it drops a parent of another language. Both are checked before anything is written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import parse_qs, urlsplit

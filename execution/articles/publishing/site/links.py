@@ -1,7 +1,5 @@
 """Check the links that are paths on the site itself, so that only those it does not serve get a warning."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

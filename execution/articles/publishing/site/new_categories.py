@@ -1,7 +1,5 @@
 """Decide which categories a publication creates, and what they do to its URL. The pivot creates them."""
 
-from __future__ import annotations
-
 import html
 import re
 import unicodedata

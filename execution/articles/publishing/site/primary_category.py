@@ -1,7 +1,5 @@
 """Choose the primary category of a post among its categories."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

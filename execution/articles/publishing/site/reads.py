@@ -1,7 +1,5 @@
 """The read operations of a WordPress site."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 

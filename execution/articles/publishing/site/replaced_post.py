@@ -1,7 +1,5 @@
 """Saves the post that a whole article overwrites. An edit keeps its read, and saves only terms that changed since."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The admission check for taking over an existing post."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit

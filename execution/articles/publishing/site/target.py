@@ -5,8 +5,6 @@ slug to take over. The FIND_EXISTING_POST gate asks the site before anything is 
 receipt. Later steps read that receipt, so the target cannot change between approval and publication.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final

@@ -3,8 +3,6 @@
 The draft of a new article becomes the post, so it keeps them: see `kept_settings`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from typing import Any, Final

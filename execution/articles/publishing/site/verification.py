@@ -12,8 +12,6 @@ publication, and in every audit, the public page is fetched and compared again. 
     differs       readers get something else, which opens a review
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

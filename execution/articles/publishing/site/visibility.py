@@ -1,7 +1,5 @@
 """Tell the approver and the agent who can read a post before and after a publication."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """What the steps that an operator adds need to know of an article: the occasion, and the values that they can send."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from html import unescape

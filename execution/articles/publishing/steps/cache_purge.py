@@ -3,8 +3,6 @@
 Each request is its own command, so a failed one is retried alone. A failed purge never affects the publication.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ The agent's version was archived before the approval, and a second commit on its
 nobody has corrected the draft, these steps succeed without a request.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 from typing import Any, Final

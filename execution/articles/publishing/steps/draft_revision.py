@@ -10,8 +10,6 @@ private.
 Remit's own merge or deletion of a term changes the draft too. That needs a new approval, but is no correction.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

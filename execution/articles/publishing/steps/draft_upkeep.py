@@ -1,7 +1,5 @@
 """Tells which changes of a waiting draft's terms come from Remit's own merges and deletions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any

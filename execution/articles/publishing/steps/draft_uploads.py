@@ -1,7 +1,5 @@
 """Finds the pictures that an editor uploaded in the draft of an existing post, once that post shows them."""
 
-from __future__ import annotations
-
 import re
 
 from execution.articles.ports.site_extras import MovesUploads

@@ -3,8 +3,6 @@
 It reads only the journal, so that a fence can repeat the comparison inside its transaction.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The upload step for an article's featured image. Its alt text is the article's title."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final

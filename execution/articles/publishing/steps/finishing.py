@@ -1,7 +1,5 @@
 """Builders for the steps that follow the pivot of a publication or a withdrawal."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -5,8 +5,6 @@ is deleted, unless someone has pushed to it. The optional pull request is a sepa
 created and closed before it is deleted.
 """
 
-from __future__ import annotations
-
 import hashlib
 from typing import Any, Final
 

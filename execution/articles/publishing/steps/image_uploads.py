@@ -5,8 +5,6 @@ list it. Each image has its own step and marker, and is reconciled separately.
 If a gate found the image in the library, the step writes and deletes nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final

@@ -4,8 +4,6 @@ The step that would have removed the draft succeeds without a request, and its r
 pictures that it uses then belong to the site's editors, so audits do not report what happens to them.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

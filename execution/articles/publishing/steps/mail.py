@@ -1,7 +1,5 @@
 """Email the approved lists about a publication, after every other step has succeeded."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.articles.publishing.steps.draft_revision import approved_params

@@ -1,7 +1,5 @@
 """The step that registers a published page for monitoring. All versions of an article use the same check."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.articles.publishing.params import PublishParams

@@ -3,8 +3,6 @@
 All of them use one row, under a key that is unique to the installation and tenant.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from _remit.error_codes import ErrorCode

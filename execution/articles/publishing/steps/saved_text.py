@@ -4,8 +4,6 @@ Untouched blocks come from the proposal. Remit never writes the result into the 
 still be working. A revision names the fields in which the two differ as `rewritten`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

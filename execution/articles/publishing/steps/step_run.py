@@ -1,7 +1,5 @@
 """The saga of a step run (`execution.core.plans.step_runs`). It reads the post, and writes nothing to the site."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial

@@ -10,8 +10,6 @@ rejected proposal leaves nothing to delete, and the approved request contains no
 CHECK_TERMS also records which categories are new. The pivot itself creates those, because its URL can contain one.
 """
 
-from __future__ import annotations
-
 import html
 from dataclasses import asdict, replace
 from difflib import SequenceMatcher

@@ -1,7 +1,5 @@
 """Reads what has become of a waiting proposal: its draft, and for an edit the post that it would change."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from execution.articles.publishing.site.draft_state import read_draft_state

@@ -1,7 +1,5 @@
 """Send one signed webhook about a publication, after every other step has succeeded."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

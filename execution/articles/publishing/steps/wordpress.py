@@ -5,8 +5,6 @@ deleted afterwards; its pivot overwrites the live post if that still has the exp
 sends every approved byte, not just a status, so an edit made in between cannot go live unapproved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from html import unescape

@@ -1,7 +1,5 @@
 """Tells the approver of an undo which effects of the original command it cannot recall."""
 
-from __future__ import annotations
-
 from execution.articles.publishing.params import NEW_CATEGORIES, TERMS, PublishParams
 from execution.articles.publishing.planning.edit_undo import receipt_of
 from execution.articles.publishing.site.target import PUBLISH

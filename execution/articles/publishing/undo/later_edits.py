@@ -1,7 +1,5 @@
 """Tells which later edits of a post keep a command from being undone."""
 
-from __future__ import annotations
-
 from execution.articles.ports.post_fields import VISIBILITY
 from execution.articles.publishing.planning.edit_undo import recorded_stamps
 from execution.core.command import SagaState

@@ -4,8 +4,6 @@ A post that only became public is withdrawn. Any other gets its earlier fields b
 article's next version, and applies only while the post is as the command left it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final

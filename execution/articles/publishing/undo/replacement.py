@@ -1,7 +1,5 @@
 """Describes a whole article that overwrote a post as an edit of that post, so that it can be undone like one."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Compares a post with the stamps that guard the undo of its publication or edit, for an audit."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 

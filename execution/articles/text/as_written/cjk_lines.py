@@ -6,8 +6,6 @@ for English: a line end is kept unless the line looks wrapped.
 
 # ruff: noqa: RUF001 - the patterns contain CJK punctuation
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import pairwise

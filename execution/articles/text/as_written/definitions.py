@@ -3,8 +3,6 @@
 It stays a definition if its target is a URL, or if a link uses it and the target could be a path.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 from urllib.parse import unquote

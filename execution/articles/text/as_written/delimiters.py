@@ -2,8 +2,6 @@
 
 # ruff: noqa: RUF001 - the patterns contain CJK punctuation
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """Find TeX in Markdown. It is kept as written, so that a plugin can typeset it."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -6,8 +6,6 @@ end is kept only if wrapping, at a column or after each sentence, does not expla
 Do not change the results: plans of 0.11.0 and earlier are rendered again with this rule, and must get the same text.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Sequence

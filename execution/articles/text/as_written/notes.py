@@ -3,8 +3,6 @@
 Only the author knows, so the result stays as CommonMark defines it. A note quotes the place and says how to write it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Keep the numbers of an ordered list, which CommonMark replaces by counting from the first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 

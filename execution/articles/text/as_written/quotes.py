@@ -7,8 +7,6 @@ because the site curls them as its language requires.
 
 # ruff: noqa: RUF001 - the patterns contain quotation marks and CJK punctuation
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

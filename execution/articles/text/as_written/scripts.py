@@ -1,7 +1,5 @@
 """Properties of the characters of Chinese, Japanese and Korean (CJK) text."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from typing import Final

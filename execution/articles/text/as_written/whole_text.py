@@ -1,7 +1,5 @@
 """Notes on what a model sent around or instead of an article: a code fence, its reasoning, or a whole web page."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

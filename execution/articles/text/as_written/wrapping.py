@@ -4,8 +4,6 @@ People often wrap their text, and models almost never do. One paragraph rarely s
 wrapped prose. The whole document does, because a wrapped one has few paragraphs on a single long line.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Lists the addresses of links as numbered notes, for a system that removes the links themselves."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from html import escape

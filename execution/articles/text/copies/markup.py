@@ -1,7 +1,5 @@
 """Rewrites an article's HTML so that it is short and readable without the site's style sheet. All text stays."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

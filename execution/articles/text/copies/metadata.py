@@ -3,8 +3,6 @@
 Only what affects its appearance is kept: colours, transparency, animation and orientation.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 import zlib

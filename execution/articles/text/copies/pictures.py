@@ -1,7 +1,5 @@
 """Converts a picture whose format or size a system does not accept."""
 
-from __future__ import annotations
-
 import io
 import struct
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Shortens a title or a summary to a system's limit, at a place where a reader can stop."""
 
-from __future__ import annotations
-
 import unicodedata
 from typing import Final
 

@@ -5,8 +5,6 @@ or nobody expects them in the text. Ingredients and steps are not compared eithe
 many ways. A claim that is found may still be false, so only one that is missing is ever reported.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple

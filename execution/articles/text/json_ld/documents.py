@@ -1,7 +1,5 @@
 """Read the JSON-LD scripts of a post, and walk through their nodes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, Final

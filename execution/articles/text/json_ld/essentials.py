@@ -4,8 +4,6 @@ schema.org requires no property, so these follow the required ones in Google Sea
 Article has none. Types that are not listed here pass.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final

@@ -3,8 +3,6 @@
 They are recognized by the words in a property's name, at any depth and under any type. None is compared with the text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from decimal import Decimal

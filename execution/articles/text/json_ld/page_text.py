@@ -3,8 +3,6 @@
 This compares words and numbers. It does not understand them.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections import Counter, defaultdict

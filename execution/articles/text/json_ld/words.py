@@ -1,7 +1,5 @@
 """Put structured data into words for an approver. Every value is shown."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ An approver opens a draft while signed in to the site, so a script in it would a
 is known to be harmless passes. A false alarm costs no more than a link.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Nothing is hidden from the approver. Only markup that is known to affect nothing
 else (styles, scripts, unknown attributes, dynamic blocks) stays as source, so `<` in ordinary text stays `&lt;`.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from html import unescape

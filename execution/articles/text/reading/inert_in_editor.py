@@ -7,8 +7,6 @@ kind only after a script in that place has stayed inert in `tests/server/console
 Shortcodes are not among them, because the classic editor and the Classic block show the output of some.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

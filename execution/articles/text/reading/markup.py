@@ -3,8 +3,6 @@
 Anything that is not listed here may add text, load a file or run a script.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Sequence

@@ -7,8 +7,6 @@ classes, and repeats an element's `id` as the block's `anchor`. Blocks that diff
 The decoding is not always harmless: `&#091;gallery]` becomes a shortcode. So an untouched block keeps its first form.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -7,8 +7,6 @@ the site may turn it into text. The result loads only the pictures that the call
 The classes `note`, `source`, `target`, `picture`, `missing`, `wide` and `gap` mark what this module adds.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections import Counter

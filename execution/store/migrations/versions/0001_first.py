@@ -1,7 +1,5 @@
 """Create the initial schema. It is written out because the declared tables change and this must not."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import sqlalchemy as sa

@@ -1,7 +1,5 @@
 """Add pauses, which tell all workers that a system is temporarily not taking requests."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

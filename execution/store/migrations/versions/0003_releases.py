@@ -1,7 +1,5 @@
 """Record the time of each site's last scheduled publication."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Record the runs of periodic jobs, such as the audit."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Add the inbox for external reports."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Record when a ruling was given, which matters for writes that cannot be read back."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

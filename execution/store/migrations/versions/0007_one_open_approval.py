@@ -1,7 +1,5 @@
 """Allow only one open approval request per gate."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

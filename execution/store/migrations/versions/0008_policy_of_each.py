@@ -1,7 +1,5 @@
 """Keep the policy hash with each grant instead of once per journal."""
 
-from __future__ import annotations
-
 from alembic import op
 
 revision = "0008"

@@ -1,7 +1,5 @@
 """Store operator actions with signatures. Pending unsigned rulings must be given again."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

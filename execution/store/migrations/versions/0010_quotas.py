@@ -1,7 +1,5 @@
 """Record daily quota usage, and the reuse of spent or revoked tokens."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Record the request that each signed reauthorization permitted."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Record archived chains and the hashes of their events."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Add reviews of objects that belong to no command, one per object."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Add reads, and adopt the tables that the previous release created when it opened a journal."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import sqlalchemy as sa

@@ -1,7 +1,5 @@
 """Record changes of access, and give removed people, notices, server checks and the name index their own tables."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

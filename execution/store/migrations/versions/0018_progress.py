@@ -1,7 +1,5 @@
 """Store the progress of slow previews and checks, and leave room for updates in the pages of `commands`."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Find commands by the request ID that their caller gave them."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Find the commands that make the same call in another spelling."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

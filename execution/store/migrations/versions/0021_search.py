@@ -1,7 +1,5 @@
 """Find commands by their text and by their trace without reading all of them."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Change no table. Each release has a schema of its own, so that processes of earlier releases stop writing."""
 
-from __future__ import annotations
-
 revision = "0023"
 down_revision = "0022"
 

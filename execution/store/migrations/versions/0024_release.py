@@ -1,7 +1,5 @@
 """Give each read its session, and the digests that outlive its result."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

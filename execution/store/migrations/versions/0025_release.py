@@ -1,7 +1,5 @@
 """Add the files that reads export, and those that agents are given."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

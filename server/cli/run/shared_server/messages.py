@@ -1,7 +1,5 @@
 """What `remit up` tells the administrator of a shared server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Declares and parses --url, --listen and --slack."""
 
-from __future__ import annotations
-
 import getpass
 import ipaddress
 import re

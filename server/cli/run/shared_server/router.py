@@ -1,7 +1,5 @@
 """`remit router`: the process that serves a shared server on one port."""
 
-from __future__ import annotations
-
 import asyncio
 
 import typer

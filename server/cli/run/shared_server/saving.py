@@ -1,7 +1,5 @@
 """Writes --url, --listen and --slack to the home, so that later starts need no options."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 from urllib.parse import urlsplit

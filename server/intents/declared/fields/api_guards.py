@@ -3,8 +3,6 @@
 The digests of `current` are stored with older commands, so this adds a second digest instead of changing them.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from execution.core.calls.readings import Reading

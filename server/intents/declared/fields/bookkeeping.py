@@ -4,8 +4,6 @@ That undo deletes the whole object, so a name is only a hint. A field that a req
 Digests that depend on `is_bookkeeping` are stored, so it must keep its results.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Names fields on pages and in statuses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -3,8 +3,6 @@
 A server either replaces the stored value or merges the two. Only the read after the write shows which.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterator

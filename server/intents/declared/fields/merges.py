@@ -1,7 +1,5 @@
 """What a page and a status say about lists and maps that the server may merge."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Any
 

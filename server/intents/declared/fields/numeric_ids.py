@@ -1,7 +1,5 @@
 """Some servers return the same ID now as `1` and now as `"1"`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any, Final

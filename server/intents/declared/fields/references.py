@@ -1,7 +1,5 @@
 """Recognizes an object by its ID or name. A write often takes one of those where a read returns the whole object."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Recognizes a time in the spellings of ISO 8601, such as `2027-02-01` and `20270201T000000Z`."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Compares one value that a write sends with the one that a read shows."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Predicts the text that `edit_file` of the reference filesystem server writes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The expression functions that predict a write's result and work out its inverse."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

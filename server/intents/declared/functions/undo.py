@@ -3,8 +3,6 @@
 Digests of their results are stored, so a function must keep returning the same value for the same input.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Collection

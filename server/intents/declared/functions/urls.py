@@ -1,7 +1,5 @@
 """Escapes URLs, and decides whether one belongs to a site. One that parsers could read differently belongs to none."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from urllib.parse import quote, unquote

@@ -1,7 +1,5 @@
 """Makes the list of changes of a declared call, from its `changes` table or from the objects that it reads."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ The server follows links, expands `~`, resolves relative paths and treats compos
 no tool that returns the result, but its error messages name the path that it used.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hashlib

@@ -1,7 +1,5 @@
 """Tells whether the list that a preview has read is the whole list, or one page of it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any, Final
 

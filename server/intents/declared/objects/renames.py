@@ -1,7 +1,5 @@
 """Recognizes an update that moves its object to another path. An undo at the old path would create a second object."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from urllib.parse import unquote

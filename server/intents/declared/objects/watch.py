@@ -1,7 +1,5 @@
 """Makes the reads that a declaration's `current` and `watch` describe."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Adds a declaration's `warn` entries to what the approver sees of a call or its undo."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final

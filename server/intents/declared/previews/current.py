@@ -1,7 +1,5 @@
 """Runs a declaration's `current` read as a check, whose result is the diff that the approver sees."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Rebuilds the responses of an agent's earlier reads, so that a preview's own code can take the values from them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

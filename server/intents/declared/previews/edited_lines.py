@@ -3,8 +3,6 @@
 `limit = 10` still matches after a colleague has made it `limit = 100`, so the match alone proves nothing.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass

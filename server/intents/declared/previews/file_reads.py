@@ -1,7 +1,5 @@
 """Tells what an agent's earlier read of the reference filesystem server has shown of one file."""
 
-from __future__ import annotations
-
 import posixpath
 import unicodedata
 from collections.abc import Mapping

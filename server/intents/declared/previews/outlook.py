@@ -1,7 +1,5 @@
 """Says before the approval whether a declared call can be undone, from what was read of its objects."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, replace
 from typing import Any, Final
 

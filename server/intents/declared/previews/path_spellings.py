@@ -1,7 +1,5 @@
 """Finds the path by which an agent's earlier read has named a file that a write names otherwise."""
 
-from __future__ import annotations
-
 import posixpath
 from typing import Final
 

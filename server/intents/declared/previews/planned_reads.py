@@ -1,7 +1,5 @@
 """Reads an object as it will be at a call's turn, if a plan is being previewed."""
 
-from __future__ import annotations
-
 import posixpath
 import unicodedata
 

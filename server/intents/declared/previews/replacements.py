@@ -1,7 +1,5 @@
 """Says what a write with a `current` read replaces, and what the agent's own calls of that read showed."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Fills in a step's summary, which is its request by default, for the approver."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Reads a declaration's `watch` entries before the approval: for warnings, its undo, and the later calls of a plan."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

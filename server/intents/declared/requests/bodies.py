@@ -1,7 +1,5 @@
 """Encodes raw and multipart request bodies. The same values always give the same bytes, so a resend is identical."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import mimetypes

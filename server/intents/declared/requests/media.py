@@ -1,7 +1,5 @@
 """Gives a write the pictures that its arguments refer to, and keeps the HTML that a check shows to the approver."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

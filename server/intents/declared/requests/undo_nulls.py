@@ -4,8 +4,6 @@ Other requests leave out a null, which here would keep the written value. A resu
 field is an error. It keeps only the nulls that such a call puts back.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, Final

@@ -3,8 +3,6 @@
 A declaration can overlook or misspell its paging fields. These checks keep such a lookup from proving absence.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, Final

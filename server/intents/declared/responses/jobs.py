@@ -4,8 +4,6 @@ A lookup's `pending` and `failed` conditions decide. Without them, common status
 evidently start a job and to items that `match` excludes: a new order can be "pending" and a new server "running".
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import Enum, auto

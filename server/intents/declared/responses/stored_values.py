@@ -1,7 +1,5 @@
 """Describes how what a system has stored differs from what a write sent."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Mapping

@@ -4,8 +4,6 @@ A value shows which branch it means by its type, and by a member such as `action
 branches say against it would lead an agent to send another kind of call.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from functools import partial

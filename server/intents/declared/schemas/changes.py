@@ -1,7 +1,5 @@
 """Decides whether a call can still be made after its server has changed the tool's schemas."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping

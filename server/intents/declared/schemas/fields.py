@@ -1,7 +1,5 @@
 """Lists the fields of a JSON Schema, so that two schemas can be compared however their generators wrote them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Validates values against a JSON Schema. Nothing is fetched, no default is added and no value is converted."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping

@@ -4,8 +4,6 @@ A call names the digest of the schemas that a person reviewed. Those schemas sta
 updates cannot add up to one that would have been refused.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Names the waiting articles whose categories or tags a merge, a deletion or the undo of one would change."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """What the approver of a built-in intent is shown, such as an article and its difference from the live one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final

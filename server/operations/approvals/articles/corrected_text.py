@@ -5,8 +5,6 @@ has is written out in angle brackets, except for those that the block editor giv
 element is named there too if its change would not alter the readable text.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Has a worker read an article's waiting draft now, so that a page shows what an editor has just saved."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final

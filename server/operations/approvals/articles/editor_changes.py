@@ -1,7 +1,5 @@
 """Compares an editor's version of a waiting draft with what the agent proposed."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Finds the article that an approval request would replace."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, Final

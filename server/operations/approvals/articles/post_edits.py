@@ -1,7 +1,5 @@
 """One call of a plan that edits a post, split into what an editor reads: old and new values, search result and text."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Finds what people have corrected in earlier versions of an article, and a new proposal would take away again."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

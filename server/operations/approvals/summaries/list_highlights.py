@@ -1,7 +1,5 @@
 """The duplicates, outliers and totals of the lists among a call's arguments, and of a plan's calls."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

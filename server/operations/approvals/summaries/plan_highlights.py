@@ -1,7 +1,5 @@
 """Groups the risks of a plan's calls by kind, so that many calls with one risk cannot push another out of view."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 It is derived from what is signed, and repeats it. The calls themselves follow in full.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections import defaultdict

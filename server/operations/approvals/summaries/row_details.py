@@ -1,7 +1,5 @@
 """Puts a row's new values and its context, or a call's arguments, on one line of a plan's summary."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Finds the few calls of a plan that differ from the many like them, such as one move to another folder."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """The changes of people and rights, and the operators' other actions, of an export."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The proposals, approvals and writes of an export."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator, Sequence

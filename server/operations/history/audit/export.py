@@ -1,7 +1,5 @@
 """Joins the entries into one CSV, whose first lines say what was searched."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Sequence
 from operator import attrgetter

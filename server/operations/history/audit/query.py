@@ -1,7 +1,5 @@
 """What an auditor asks for: a period, a person and an object."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta

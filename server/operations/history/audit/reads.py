@@ -1,7 +1,5 @@
 """The reads of an export. Results are not kept, so a read of an object is never more than possible."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

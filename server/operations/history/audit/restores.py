@@ -1,7 +1,5 @@
 """Finds the restores of the journal, because each leaves a gap in an export."""
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Turns the objects of a write into lines with their old and new values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final

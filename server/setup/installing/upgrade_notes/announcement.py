@@ -1,7 +1,5 @@
 """Says after a migration which command prints its notes, because the journal no longer shows the earlier release."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """Reads `notes.toml`, and selects its notes by release and by system."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping, Set
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Finds the recommended settings that a home needs no note about. A setting that is in doubt counts as missing."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Finds the kinds of system that a home has or once had. A kind that is in doubt counts."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from capabilities.details import GrantAction

@@ -1,7 +1,5 @@
 """Claude Code: a `deny` rule of any file wins over `ask`, and `ask` wins over `allow`."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Sequence

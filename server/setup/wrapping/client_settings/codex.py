@@ -1,7 +1,5 @@
 """Codex: the tables of one server in the system's, the user's and the project's files are merged."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path

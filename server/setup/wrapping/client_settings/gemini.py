@@ -1,7 +1,5 @@
 """Gemini CLI: lists of servers and tools in its settings, and policies in which the highest priority wins."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """Finds the hooks that know a server's tools by name. Claude Code, Codex and Gemini CLI share their format."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Sequence

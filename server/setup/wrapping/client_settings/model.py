@@ -1,7 +1,5 @@
 """What a client's settings say about one server, and the files that say it."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """opencode: its files are merged, `tools` comes before `permission`, and the last pattern that matches wins."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from functools import partial

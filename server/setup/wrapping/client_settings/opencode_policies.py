@@ -3,8 +3,6 @@
 The last statement that matches wins. Unlike other settings, those of the administrator and the user come last.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Searches a client's settings for the restrictions of an entry, and for the setting that allows Remit's tools."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final, Protocol
 

@@ -3,8 +3,6 @@
 Nothing here fails a command, because Remit's entry works without these settings. A file is saved whole or left alone.
 """
 
-from __future__ import annotations
-
 import json
 import stat
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Claude Code: deny rules stop its file tools and the commands that it recognizes, and its sandbox stops the rest."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

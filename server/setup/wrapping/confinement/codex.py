@@ -1,7 +1,5 @@
 """Codex: a permission profile applies to every command that it runs. It has no rules without its sandbox."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from copy import deepcopy

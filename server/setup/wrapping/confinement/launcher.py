@@ -4,8 +4,6 @@ Its folder is beside the client's settings and has copies of all that it needs, 
 All homes share it, because the client takes only one.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shlex

@@ -1,7 +1,5 @@
 """What Remit must know about a client to keep its agent from the home."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

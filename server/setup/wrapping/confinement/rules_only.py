@@ -1,7 +1,5 @@
 """Gemini CLI and opencode: deny rules stop the calls that name the home, `remit approve` or `remit login`."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Finds how an agent's shell can be kept from the home, and whether its user still has to decide about that."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the arguments that make a request conditional, and the fields of a GET's response that they expect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any

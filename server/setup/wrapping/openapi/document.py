@@ -1,7 +1,5 @@
 """Loads an API description from a file or URL, and resolves the references inside it."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

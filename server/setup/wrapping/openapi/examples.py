@@ -1,7 +1,5 @@
 """Finds request bodies whose schema contradicts the description itself. Remit would refuse valid calls to those."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

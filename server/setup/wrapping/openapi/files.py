@@ -3,8 +3,6 @@
 The file is compared with the branch that the call names. No read is added if it may return credentials.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ They left out each field whose name contained a word such as `etag` or `version`
 A file does not record where its expression came from, so that is known by its exact text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final

@@ -3,8 +3,6 @@
 A file does not record where they came from, and its description may be gone, so they are known by their exact form.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

@@ -4,8 +4,6 @@ A POST that answers both 200 and 201 may return an existing item, so it gets no 
 name, unless it has a new commit.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Recognizes the schemas of releases up to 0.12.0, which lack the read-only IDs of the objects inside a body."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Lists the operations of a description. Those of Swagger 2 are rewritten in the form of OpenAPI 3."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Lists the fields that belong to a created item, apart from those that describe another object."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping

@@ -5,8 +5,6 @@ the API, but a limit in quotes is read as a number. `oneOf` becomes `anyOf`, bec
 that overlap.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

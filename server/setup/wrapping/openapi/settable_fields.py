@@ -1,7 +1,5 @@
 """Finds the fields of a created item that some request of the API can set, whether or not that request is wrapped."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field

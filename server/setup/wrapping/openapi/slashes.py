@@ -4,8 +4,6 @@ A slash is sent as `%2F`, but many servers decode it before routing. A value suc
 another operation than the one that was approved, or one that is not wrapped.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """Chooses the operations of a description, and works out the API's URL and credentials."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections import Counter

@@ -4,8 +4,6 @@ Parameters become arguments with the same names, and the request body is the arg
 is quoted or cleaned, so that it cannot become a template.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """The arguments of a tool, as far as pairing needs them. A malformed schema has none."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Pairs an MCP tool with a list of its objects, in which Remit finds the one that the call names."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Any, Final

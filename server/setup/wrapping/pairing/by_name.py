@@ -3,8 +3,6 @@
 A wrong `update` or `delete` would mislead the approver, so any doubt gives `parent`, which only names an object.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from enum import IntEnum

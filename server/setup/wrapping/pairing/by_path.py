@@ -1,7 +1,5 @@
 """Pairs an HTTP request with the GET on its own path, with the list above it, or with the nearest object above it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

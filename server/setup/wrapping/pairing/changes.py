@@ -3,8 +3,6 @@
 `pair_hash` records the pair that Remit wrote, so one that was edited, confirmed or removed is the operator's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

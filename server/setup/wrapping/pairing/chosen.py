@@ -1,7 +1,5 @@
 """The pairs that an operator chooses, with `--pair PATTERN=READ` or in an answer."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Puts into words which calls of a write get its preview."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the reads that can be called with a write's arguments. Only the operator knows which one shows the write."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Finds the writes that have no preview, and what an operator could tell Remit to give them one."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Mapping

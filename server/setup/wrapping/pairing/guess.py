@@ -1,7 +1,5 @@
 """Finds the pairs of all the writes in a server's file."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace

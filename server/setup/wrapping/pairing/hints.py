@@ -1,7 +1,5 @@
 """Finds the `remit wrap` command that gives a write a preview."""
 
-from __future__ import annotations
-
 import shlex
 import tomllib
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds, for each argument of an MCP read, the argument of a write or the constant that it can be given."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

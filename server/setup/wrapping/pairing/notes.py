@@ -1,7 +1,5 @@
 """Tells the operator what each write gets from its reads, and how to get more."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

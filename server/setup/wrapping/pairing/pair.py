@@ -1,7 +1,5 @@
 """A guessed pair, and its form in a server's file."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal

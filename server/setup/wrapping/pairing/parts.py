@@ -1,7 +1,5 @@
 """Decides whether an MCP tool changes a part of a read's object: a section, some cells, a tag or its state."""
 
-from __future__ import annotations
-
 from server.intents.pairs.nouns import singular
 from server.setup.wrapping.pairing.arguments import Argument
 from server.setup.wrapping.pairing.by_list import is_list

@@ -3,8 +3,6 @@
 A new value, used as a filter, would hide the objects. The page names what was withheld and may choose objects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from server.intents.pairs.nouns import SELECTIONS, singular

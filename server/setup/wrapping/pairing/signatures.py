@@ -1,7 +1,5 @@
 """What an MCP tool does, judged by its name. A tool with an argument such as `method` does one thing for each value."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Keeps the GET operations that pairs need, and that agents are not offered, in the file's table `pair_reads`."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Mapping, Sequence

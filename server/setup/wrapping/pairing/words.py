@@ -1,7 +1,5 @@
 """Reads a verb and a noun from the name of a tool, and tells which arguments identify an object."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

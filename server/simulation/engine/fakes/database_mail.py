@@ -1,7 +1,5 @@
 """Fakes of the publications table, the mail relay and the artifact store."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import asdict, dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Fakes of the Git repository, the site's cache and a webhook receiver."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """Keeps the earlier states of a fake system, so that a read can return stale data."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 
 from server.simulation.engine.loop import VirtualLoop

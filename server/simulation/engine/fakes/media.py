@@ -4,8 +4,6 @@ It does not deduplicate: a repeated upload creates a second file whose slug ends
 thumbnails and the text, so a server crash can leave a partial upload. Deleting does not check whether a file is in use.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, replace

@@ -4,8 +4,6 @@ Each key has one check, which a later registration updates. The service reads be
 requests create two checks.
 """
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass
 from typing import Final
 

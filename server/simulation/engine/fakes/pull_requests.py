@@ -4,8 +4,6 @@ A branch has at most one open pull request. A second one is refused, and only a 
 Deleting a branch closes its pull request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
 

@@ -1,7 +1,5 @@
 """The search appearance of the fake WordPress, which has no SEO plugin."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from html import escape

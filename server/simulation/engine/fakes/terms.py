@@ -1,7 +1,5 @@
 """The categories and tags of a fake WordPress site. Like WordPress, it keeps one tag per name."""
 
-from __future__ import annotations
-
 from execution.articles.ports.terms import TermMatch, tag_receipt
 from execution.core.outcomes import CannotTell, Landed, WriteOutcome
 from execution.core.request import Prepared

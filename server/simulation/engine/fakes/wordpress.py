@@ -5,8 +5,6 @@ plugin, a second create under the same key is refused and writes are conditional
 publishing restores a trashed post, and trashing is unconditional. No operation is atomic with the journal.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace

@@ -1,7 +1,5 @@
 """All fake systems of one schedule. Their state is the ground truth for the invariants."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Publishes an article with three added steps, through freezes, edits, withdrawals, a restore and altered rows."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence

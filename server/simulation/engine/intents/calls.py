@@ -1,7 +1,5 @@
 """Two agents write to one wrapped server, and a person approves their calls singly and in selections."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

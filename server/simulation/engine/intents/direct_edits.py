@@ -1,7 +1,5 @@
 """People edit, hide and publish an article's draft and post on the site, while its approval and its steps wait."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from typing import Final

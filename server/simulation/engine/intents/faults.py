@@ -1,7 +1,5 @@
 """An unreliable network between workers and an intent's systems. Requests outlive the worker that sent them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from random import Random

@@ -1,7 +1,5 @@
 """A folder whose files an agent overwrites in a plan, while a person edits them too."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

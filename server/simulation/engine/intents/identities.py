@@ -1,7 +1,5 @@
 """The tenant, the agent and the operator of every intent world."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.proposal import Proposer

@@ -1,7 +1,5 @@
 """Erasable commands whose steps and compensations start jobs that stay pending for a while and may then fail."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The writes are compared with those of a sequential interpreter of the same tree that knows nothing of crashes.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from itertools import count

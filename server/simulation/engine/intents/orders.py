@@ -1,7 +1,5 @@
 """Orders that compete for scarce stock in a shop whose payments, carrier and notifications fail."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from random import Random

@@ -1,7 +1,5 @@
 """Orders and plans whose outcomes go to an unreliable receiver, from senders that die with their workers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from functools import partial

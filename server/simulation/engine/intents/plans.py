@@ -1,7 +1,5 @@
 """Runs a plan, and sometimes its undo, through freezes, revocations, edits, a restore and an altered journal."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress

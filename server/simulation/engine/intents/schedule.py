@@ -1,7 +1,5 @@
 """Runs an `IntentWorld` on two real workers that are killed and paused, with an operator who rules truthfully."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import logging

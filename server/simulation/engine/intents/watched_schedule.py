@@ -1,7 +1,5 @@
 """A schedule whose invariants compare the journal before and after each commit."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence

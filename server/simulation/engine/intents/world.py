@@ -1,7 +1,5 @@
 """What an intent supplies to be simulated: fake systems, proposals and a check of those systems' data."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Compares the fake systems with the journal and registry at the end of a schedule."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

@@ -4,8 +4,6 @@ An audit must find a late duplicate and open a review. After the ruling, only th
 remain.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.audit import Auditor, AuditReport, AuditScope, ReviewOpener

@@ -1,7 +1,5 @@
 """Checks that a surviving worker records every response it received, even after losing its lease."""
 
-from __future__ import annotations
-
 from execution.core.command import parse_receipt
 from server.simulation.engine.environment import ScheduleEnvironment
 from server.simulation.engine.monitors.witness import Invariant

@@ -1,7 +1,5 @@
 """Checks that every command finishes or waits for a named person, and stays within its retry budget."""
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Checks the final state of the repository, the cache and the monitoring service."""
 
-from __future__ import annotations
-
 from execution.articles.publishing.content.pictures import NOT_UPLOADED
 from execution.articles.publishing.params import ATTACH_TAGS, IMAGE, INLINE_IMAGE
 from execution.articles.publishing.steps.cache_purge import PURGE

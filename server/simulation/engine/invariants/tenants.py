@@ -1,7 +1,5 @@
 """Checks that two tenants of one installation neither see nor block each other."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from execution.admission.history import ObjectHistory, load_object_history

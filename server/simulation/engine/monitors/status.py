@@ -6,8 +6,6 @@ whether it can resume, and whether a person must act. They are compared with the
 requests in flight and the open reviews, never with values that the status code computed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final

@@ -4,8 +4,6 @@ The `InvariantMonitor` sees each commit before it is acknowledged and each reque
 each status response with the fake systems at that moment.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence

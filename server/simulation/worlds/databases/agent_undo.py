@@ -3,8 +3,6 @@
 The database refuses the undos of some statements, and the person then puts those values back by hand.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Compares the batches of one change and its undos with the journal. A restore removes none from this record."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping
 

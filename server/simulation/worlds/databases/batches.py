@@ -1,7 +1,5 @@
 """A change in batches and its undos run while an operator pauses and stops them, and the journal is restored."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Compares the database's commits with what the journal says. A restore removes nothing from this record."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 

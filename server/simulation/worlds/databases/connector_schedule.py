@@ -1,7 +1,5 @@
 """What the database worlds share: a connector's write tool, and an agent that proposes its calls and their undos."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial

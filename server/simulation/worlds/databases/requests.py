@@ -1,7 +1,5 @@
 """A pipeline proposes several tickets with one statement, and retries each in other words, often twice at once."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Iterator, Sequence

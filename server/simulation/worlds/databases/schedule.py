@@ -1,7 +1,5 @@
 """An agent proposes one job, retries it and undoes it, while the journal is restored and another writer edits rows."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress

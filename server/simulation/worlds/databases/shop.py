@@ -1,7 +1,5 @@
 """A shop's database, the calls that an agent makes on it, and the record of every change."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial

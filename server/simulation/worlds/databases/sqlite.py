@@ -3,8 +3,6 @@
 No statement yields to the event loop, so a transaction is atomic on virtual time. Others can write between two of them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Workers read one balance, think, and write what they computed from it, while someone else edits it too."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Mapping

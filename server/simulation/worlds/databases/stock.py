@@ -1,7 +1,5 @@
 """A table of counters that is changed in small batches, while another writer edits and locks its rows."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Three agents change the same two accounts at once, under a rule and with a person, while someone else edits them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

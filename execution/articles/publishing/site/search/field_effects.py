@@ -4,8 +4,6 @@ A theme or an unknown plugin can ignore what Remit stores, and only a public pag
 write records which of its fields the page printed, and the latest record of a field speaks for the site.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 

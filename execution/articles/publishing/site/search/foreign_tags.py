@@ -3,8 +3,6 @@
 Such a value belongs to someone else. Remit reports it as printed, and neither overrides nor clears it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

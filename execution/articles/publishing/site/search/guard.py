@@ -5,8 +5,6 @@ are recorded: those of an existing post by CHECK_POST_FIELDS, and those of the d
 custom taxonomies that a proposal sets are guarded in the same way.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Compare the head of a public page with the search fields that were written. No I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Read a post's public head before a write, and keep the write away from values that belong to someone else."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from html import unescape

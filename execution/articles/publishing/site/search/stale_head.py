@@ -5,8 +5,6 @@ that. Saving again corrects both, so an empty save follows the write. If that sa
 response, the write counts as partial. Remit's plugin refreshes the cache itself.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Refuse search fields that the site cannot store, before anything is written."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

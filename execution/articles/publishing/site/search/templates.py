@@ -1,7 +1,5 @@
 """Compare and fill in texts that contain an SEO plugin's variables. No I/O."""
 
-from __future__ import annotations
-
 import re
 from html import escape
 from typing import Final
