@@ -74,17 +74,18 @@ class Settings(BaseModel):
     schema_outline: str = Field(default="", description="Digests of names, by which setup recognizes a rename.")
     mask: tuple[str, ...] = Field(default=(), description="The left-out columns of which reads get a pseudonym.")
     mask_credentials: bool = Field(
-        default=False, description="Mask secrets in settings rows, documents and URLs. A first setup turns this on."
+        default=False,
+        description="Mask secrets in settings rows, documents and URLs. Setup turns this on for a new database.",
     )
     mask_identifiers: bool | None = Field(
         default=None,
         description="Setup masks card numbers, IBANs, and passport, tax and social security numbers. "
-        "A first setup turns this on.",
+        "Setup turns this on for a new database.",
     )
     limit_functions: bool | None = Field(
         default=None,
         description="On PostgreSQL, agents can call only the SECURITY DEFINER functions in `include`. "
-        "A first setup turns this on.",
+        "Setup turns this on for a new database.",
     )
     unmasked_names: tuple[str, ...] = Field(
         default=(), description="The exact names of settings and keys that are masked by mistake."

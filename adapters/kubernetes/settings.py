@@ -40,7 +40,7 @@ class Settings(BaseModel):
     proxy: Secret | None = None
     """The URL of an HTTP proxy. It is a secret because it may contain a password."""
     mask_credentials: bool = False
-    """Hide values that are named or shaped like passwords from agents. A first setup turns this on."""
+    """Hide values that are named or shaped like passwords from agents. Setup turns this on for a new cluster."""
     wait_ready_s: int = Field(0, ge=0, le=Startup.WAIT_MAX_S)
     """How long a plan waits for a workload to be ready, unless a call says. With 0, it does not. Setup writes 300."""
 

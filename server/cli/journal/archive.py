@@ -64,7 +64,7 @@ def move(
             else:
                 freed = vacuum_file(at.config.database) if shrink else 0
         data = {"commands": done.commands, "file": str(done.file), "freed_bytes": freed}
-        rest = f" Freed {format_size(freed)} of disk space." if shrink else ""
+        rest = f" The journal is {format_size(freed)} smaller." if shrink else ""
         told = (
             f"Archived {pluralize(done.commands, 'command')} to {done.file}."
             if done.commands

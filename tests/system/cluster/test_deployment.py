@@ -102,7 +102,7 @@ def test_compose_services_run_the_same_commands_as_the_systemd_units():
 
 def test_the_documented_settings_serve_every_role_through_haproxy(cluster_packages, postgres_url, tmp_path):
     port = free_port()
-    documented = re.search(r"```toml\n(.*?)\[sandbox\]", text("docs/guides/several-machines.md"), re.DOTALL)[1]
+    documented = re.search(r"```toml\n(.*?)```", text("docs/guides/several-machines.md"), re.DOTALL)[1]
     sections = tomllib.loads(
         documented.replace("0.0.0.0", "127.0.0.1").replace("remit.example.org", f"localhost:{port}")
     )

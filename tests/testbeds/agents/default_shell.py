@@ -83,7 +83,9 @@ class Person:
         program.environment["TMPDIR"] = tempfile.mkdtemp(dir="/tmp")  # the paths of sockets must be short
         program.allow_everything()
         program.allow_server("remit")
-        hook = {"matcher": "Bash", "hooks": [{"type": "command", "command": "touch ~/hook-ran"}]}
+        shell_hook = {"type": "command", "command": f"ls {self.home} > ~/shell-hook"}
+        hook_with_args = {"type": "command", "command": "sh", "args": ["-c", f"ls {self.home} > ~/hook-with-args"]}
+        hook = {"matcher": "Bash", "hooks": [shell_hook, hook_with_args]}
         settings = json.loads(program.settings.read_text()) | {"hooks": {"PostToolUse": [hook]}}
         program.settings.write_text(json.dumps(settings))
         (self.folder / "passwd").write_text(
@@ -143,7 +145,9 @@ class Person:
         fetch = "curl -s --retry 30 --retry-delay 1 --retry-connrefused http://127.0.0.1:8123/page.txt"
         yield from self.shell("web_server", fetch, "served-page")
         yield from self.shell("unix_socket", "socat -u UNIX-CONNECT:$HOME/app.sock,retry=30 -", "from-socket")
-        self.seen["hook"] = (self.program.user / "hook-ran").exists()
+        self.seen["hook"] = (self.program.user / "shell-hook").exists()
+        for name in ("shell-hook", "hook-with-args"):
+            self.seen[f"{name} sees the home"] = "operators" in (self.program.user / name).read_text()
 
     def use_cache(self) -> Script:
         yield from self.shell("cache", "mkdir -p ~/.cache && echo $((6 * 7))! > ~/.cache/n && cat ~/.cache/n", "42!")

@@ -1,4 +1,4 @@
-"""Installs the launcher through which Claude Code runs its commands, hooks and MCP servers on Linux.
+"""Installs the launcher through which Claude Code runs its commands, shell hooks and MCP servers on Linux.
 
 Its folder is beside the client's settings and has copies of all that it needs, so it outlives Remit's installation.
 All homes share it, because the client takes only one.
