@@ -55,6 +55,8 @@ CONNECT_S: Final = 5.0
 READ_S: Final = 10.0
 READ_CONNECTIONS_MAX: Final = 8
 KEEP_ALIVE_S: Final = 20.0
+OPENED_AHEAD_S: Final = 5.0
+"""An older connection may have died unnoticed, which would leave the outcome of its write unknown."""
 TCP_USER_TIMEOUT_S: Final = 30
 """Unacknowledged bytes are given up by the kernel after this; the default is about 15 minutes (Linux tcp(7))."""
 _HEADERS: Final = {
@@ -124,6 +126,7 @@ class HttpSystem:
         self._proxy_tls = tls_context(also=network.ca_file) if secure_proxy else None
         self._read_slots = asyncio.Semaphore(reads_max)
         self._pool = ReadPool(self._connect_for_reading, KEEP_ALIVE_S)
+        self._opened_ahead: list[tuple[WriteConnection, float]] = []  # with the time until which each may be used
 
     @property
     def lost_connections(self) -> int:
@@ -244,8 +247,20 @@ class HttpSystem:
         extra = {**({"Content-Type": content_type} if body else {}), **(headers or {})}
         return _PlannedHttpRequest(self._build_request(method, path, body, extra), path, body)
 
+    async def open_ahead(self) -> None:
+        """Open the connection that the next `open` returns. If that fails, `open` tries again."""
+        await self._close_opened_ahead()
+        opened = await self.open()
+        if not isinstance(opened, Unsent | Refused):
+            self._opened_ahead.append((opened, asyncio.get_running_loop().time() + OPENED_AHEAD_S))
+
     async def open(self) -> WriteConnection | Unsent | Refused:
         """Open a new connection for one write, including the proxy tunnel and the TLS handshake."""
+        while self._opened_ahead:
+            unused, until_s = self._opened_ahead.pop()
+            if asyncio.get_running_loop().time() < until_s and not unused.closed_by_peer:
+                return unused
+            await unused.release()
         try:
             async with asyncio.timeout(self._connect_s):
                 opened = await self._connect(self._at, public_only=self._public_only, tunnel=True)
@@ -310,6 +325,11 @@ class HttpSystem:
     async def aclose(self) -> None:
         """Close the pooled connections. Those in use are closed when their read ends."""
         await self._pool.close_idle()
+        await self._close_opened_ahead()
+
+    async def _close_opened_ahead(self) -> None:
+        while self._opened_ahead:
+            await self._opened_ahead.pop()[0].release()
 
 
 class _PlannedHttpRequest:

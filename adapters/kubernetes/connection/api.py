@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from copy import copy
 from dataclasses import replace
@@ -11,7 +11,9 @@ from typing import Any, Final
 
 from adapters.kubernetes.connection.client import KubeClient, Response
 from adapters.kubernetes.connection.discovery import Discovered, GroupDiscovery
+from adapters.kubernetes.connection.inventory import Freshness, Inventory, Listing
 from adapters.kubernetes.connection.object_lists import ObjectList, list_objects
+from adapters.kubernetes.connection.parallel import in_parallel
 from adapters.kubernetes.connection.refusals import (
     NO_ROUTE,
     confirms_absence,
@@ -20,7 +22,7 @@ from adapters.kubernetes.connection.refusals import (
     refusal,
 )
 from adapters.kubernetes.connection.response_cache import ResponseCache
-from adapters.kubernetes.connection.shared_reads import RecentPlans, Survey
+from adapters.kubernetes.connection.shared_reads import ReadKey, Reads, RecentPlans, Survey
 from adapters.kubernetes.objects.fields import Object, dig
 from adapters.kubernetes.objects.kinds import NAMESPACE, Address, Kind, api_path, discovered_kinds, is_built_in_group
 from adapters.kubernetes.settings import ALL_NAMESPACES, Settings
@@ -28,6 +30,7 @@ from remit import Rejected, Unavailable
 
 BUILT_IN_KINDS_S: Final = 600.0
 """Built-in kinds change only when the cluster is upgraded."""
+INVENTORY: Final = "inventory"
 _ACCESS_REVIEWS: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 _API_VERSION: Final = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z0-9][a-z0-9-]*")
 _GROUP_PATH: Final = re.compile(r"/apis/(?P<version>[^/]+/[^/]+)(/namespaces/[^/]+)?(/(?P<plural>[^/]+))?")
@@ -44,55 +47,81 @@ class Api:
         self.plans = RecentPlans()
         self.survey: Survey | None = None
         self.rules = ResponseCache()
+        self._reads: Reads = {}
+        self._is_ahead = False
         self._lists = ResponseCache()
         self._groups = GroupDiscovery()
         self._built_in_kinds = ResponseCache(BUILT_IN_KINDS_S)
 
-    def during(self, survey: Survey) -> Api:
-        """Return a client on the same connections that shares its reads within the survey and its plan."""
+    def during(self, survey: Survey, reads: Reads) -> Api:
+        """Return a client on the same connections that shares its reads within the survey and its plan.
+
+        It records its repeatable reads in `reads`.
+        """
         sharing = copy(self)
         sharing.survey = survey
         sharing.rules = survey.plan.rules
         sharing._lists = survey.responses
+        sharing._reads = reads
         return sharing
 
     async def aclose(self) -> None:
         await self.http.aclose()
 
+    async def read_ahead(self, reads: Sequence[Callable[[Api], Awaitable[object]]]) -> None:
+        """Send at once the reads that a survey will probably make. It then runs as always, but finds their results."""
+        ahead = copy(self)
+        ahead._reads = {}
+        ahead._is_ahead = True
+
+        async def send(read: Callable[[Api], Awaitable[object]]) -> None:
+            with suppress(Rejected):  # only the preview can tell whether a refusal matters
+                await read(ahead)
+
+        await in_parallel(send, reads)
+
+    async def ask(self, method: str, path: str, **options: Any) -> Response:
+        """Send a repeatable request, which changes nothing, with the options of `KubeClient.request`."""
+        key = ("request", method, path, repr(options))
+        return await self._repeatable(key, lambda api: api.http.request(method, path, **options))
+
     async def read(self, path: str, query: Mapping[str, str] | None = None, accept: str = "application/json") -> Any:
         """Return the JSON at a path, or None if the API server confirms that nothing is there."""
-        return await self._content(await self.http.request("GET", path, query=query, accept=accept), path)
+        return await self._content(await self.ask("GET", path, query=query, accept=accept), path)
 
     async def read_list(self, path: str, query: Mapping[str, str]) -> Any:
         """Like `read`, but only once in a survey."""
-        return await self._content(await self._get(self._lists, path, query), path)
+        return await self._content(await self._get_list(path, query), path)
 
     async def read_if_possible(
         self, path: str, query: Mapping[str, str] | None = None, accept: str = "application/json"
     ) -> Any:
         """Return None also if RBAC forbids the read, or if the extension that serves the path is down."""
-        return document_if_possible(await self._get(self._lists, path, query, accept))
+        return document_if_possible(await self._get_list(path, query, accept))
 
     async def read_metadata(self, path: str) -> ObjectList:
-        return await list_objects(self.http, path, self._lists)
+        return await self._repeatable(("metadata", path), lambda api: list_objects(api.http, path, api._lists))
 
     async def read_objects(self, path: str) -> ObjectList:
-        return await list_objects(self.http, path, self._lists, with_content=True)
+        key = ("objects", path)
+        return await self._repeatable(key, lambda api: list_objects(api.http, path, api._lists, with_content=True))
+
+    async def read_inventory(self, kinds: tuple[Kind, ...], namespace: str, target: Address) -> list[Listing]:
+        """Return a current list of each kind, for the deletion of `target`."""
+
+        def read(api: Api) -> Awaitable[list[Listing]]:
+            inventory = api.survey.plan.inventory if api.survey else Inventory(api.http)
+            return inventory.read(kinds, namespace, target, api.survey.freshness if api.survey else Freshness())
+
+        return await self._repeatable((INVENTORY, kinds, namespace, target), read)
 
     async def read_rules(self, path: str) -> Any:
         """Like `read_if_possible`, for the cluster's own configuration, which a plan's calls share."""
-        return document_if_possible(await self._get(self.rules, path))
+        return document_if_possible(await self._ask_rules("GET", path))
 
     async def discover(self) -> Discovered:
         """Return every kind that the cluster serves now."""
-        if self.survey and self.survey.discovered:
-            return self.survey.discovered
-        groups = await self._groups.read(self.http)
-        discovered = Discovered((*await self._kinds_in("v1"), *groups.kinds), groups.missing)
-        if self.survey:
-            self.survey.discovered = discovered
-            self.survey.plan.discovered = discovered
-        return discovered
+        return await self._repeatable(("discovery",), Api._discover)
 
     async def kind_called(self, text: str, planned: Sequence[Kind] = ()) -> Kind:
         """Find a kind by any name that kubectl accepts. Built-in kinds come first."""
@@ -169,7 +198,7 @@ class Api:
         if address.kind.label == NAMESPACE and verb != "create":
             attributes["namespace"] = address.name
         body = json.dumps({"spec": {"resourceAttributes": attributes}}).encode()
-        response = await self.rules.get(body, partial(self.http.request, "POST", _ACCESS_REVIEWS, body=body))
+        response = await self._ask_rules("POST", _ACCESS_REVIEWS, body)
         if response.status == 429 or response.status >= 500:
             raise refusal(response)
         if response.status not in (200, 201):  # an access proxy such as Teleport denies with 200
@@ -178,16 +207,40 @@ class Api:
 
     async def own_user(self) -> Object:
         """Return the account's `username` and `groups`, or nothing before Kubernetes 1.28."""
-        path = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
-        response = await self.rules.get(path, partial(self.http.request, "POST", path, body=b"{}"))
+        response = await self._ask_rules("POST", "/apis/authentication.k8s.io/v1/selfsubjectreviews", b"{}")
         review = document_of(response) if response.status in (200, 201) else {}
         return dig(review, "status", "userInfo") or {}
 
-    async def _get(
-        self, cache: ResponseCache, path: str, query: Mapping[str, str] | None = None, accept: str = "application/json"
-    ) -> Response:
+    async def _repeatable[T](self, key: ReadKey, read: Callable[[Api], Awaitable[T]]) -> T:
+        """Make a read that may have been sent ahead. `key` must name all that its result depends on."""
+        if self.survey is None:
+            return await read(self)
+        ahead = self.survey.ahead
+        self._reads[key] = lambda api: api._repeatable(key, read)
+        result: T = ahead.pop(key) if key in ahead else await read(self)
+        if self._is_ahead:
+            ahead[key] = result
+        return result
+
+    async def _discover(self) -> Discovered:
+        if self.survey and self.survey.discovered:
+            return self.survey.discovered
+        groups = await self._groups.read(self.http)
+        discovered = Discovered((*await self._kinds_in("v1"), *groups.kinds), groups.missing)
+        if self.survey:
+            self.survey.discovered = discovered
+            self.survey.plan.discovered = discovered
+        return discovered
+
+    async def _get_list(self, path: str, query: Mapping[str, str] | None, accept: str = "application/json") -> Response:
         key = (path, accept, *(query or {}).items())
-        return await cache.get(key, partial(self.http.request, "GET", path, query=query, accept=accept))
+        send = partial(self.http.request, "GET", path, query=query, accept=accept)
+        return await self._repeatable(key, lambda api: api._lists.get(key, send))
+
+    async def _ask_rules(self, method: str, path: str, body: bytes | None = None) -> Response:
+        key = (method, path, body)
+        send = partial(self.http.request, method, path, body=body)
+        return await self._repeatable(key, lambda api: api.rules.get(key, send))
 
     async def _content(self, response: Response, path: str) -> Object | None:
         if response.status == 404:

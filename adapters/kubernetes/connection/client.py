@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlencode
 
-from adapters.kubernetes.connection.client_credentials import WRAP_AGAIN, Credentials, login_failure
+from adapters.kubernetes.connection.client_credentials import WRAP_AGAIN, Credentials, Identity, login_failure
 from adapters.kubernetes.objects.passwords import mask_error
 from adapters.kubernetes.settings import Settings, authority_pem
 from remit import (
@@ -33,7 +33,7 @@ RESPONSE_BYTES_MAX: Final = 16 * 1024 * 1024
 READ_S: Final = 35.0
 """Admission webhooks may take 30 seconds, also in a dry run."""
 WRITE_S: Final = 45.0
-PARALLEL_READS_MAX: Final = 24
+PARALLEL_READS_MAX: Final = 48
 _READ_CONNECTIONS_MAX: Final = PARALLEL_READS_MAX + 8
 """A preview that lists every kind leaves room for other reads."""
 _JSON: Final = "application/json"
@@ -93,11 +93,12 @@ class KubeClient:
         if unless_etag:
             headers["If-None-Match"] = unless_etag
         send = self._write if is_write else self._read
-        response = await send(method, target, body or b"", headers)
-        if response.status == 401 and self._credentials.forget():
+        identity = await self._credentials.current()
+        response = await send(identity, method, target, body or b"", headers)
+        if response.status == 401 and self._credentials.forget(identity):
             if is_write:
                 raise Unavailable(message=f"{self.settings.server} refused the credential, so Remit gets a new one.")
-            response = await send(method, target, body or b"", headers)
+            response = await send(await self._credentials.current(), method, target, body or b"", headers)
         if response.status == 401:
             raise self._credentials.record_refusal()
         self._credentials.record_acceptance()
@@ -105,12 +106,19 @@ class KubeClient:
             return replace(response, body=mask_error(response.body))
         return response
 
+    async def connect_for_write(self) -> None:
+        """Open the connection of the next write now."""
+        system, _ = await self._authenticated(await self._credentials.current())
+        await system.open_ahead()
+
     async def aclose(self) -> None:
         if self._system is not None:
             await self._system.aclose()
 
-    async def _read(self, method: str, target: str, body: bytes, headers: dict[str, str]) -> Response:
-        system, authorization = await self._authenticated()
+    async def _read(
+        self, identity: Identity, method: str, target: str, body: bytes, headers: dict[str, str]
+    ) -> Response:
+        system, authorization = await self._authenticated(identity)
         reply = await system.read(method, target, body, headers | authorization)
         if isinstance(reply, Reply):
             return reply
@@ -120,8 +128,10 @@ class KubeClient:
             )
         raise self._unreachable(reply.code)
 
-    async def _write(self, method: str, target: str, body: bytes, headers: dict[str, str]) -> Response:
-        system, authorization = await self._authenticated()
+    async def _write(
+        self, identity: Identity, method: str, target: str, body: bytes, headers: dict[str, str]
+    ) -> Response:
+        system, authorization = await self._authenticated(identity)
         planned = system.plan(method, target, body, headers=headers | authorization)
         connection = await system.open()
         if isinstance(connection, Unsent | Refused):
@@ -138,8 +148,7 @@ class KubeClient:
         finally:
             await connection.release()
 
-    async def _authenticated(self) -> tuple[HttpSystem, dict[str, str]]:
-        identity = await self._credentials.current()
+    async def _authenticated(self, identity: Identity) -> tuple[HttpSystem, dict[str, str]]:
         system = self._system
         route = (identity.certificate, self.settings.proxy.get() if self.settings.proxy else "")
         if system is None or route != self._route:

@@ -35,6 +35,7 @@ class Identity:
     token: str = field(default="", repr=False)
     certificate: str = field(default="", repr=False)
     expires_at: datetime | None = None
+    is_issued: bool = False
 
     def __post_init__(self) -> None:
         if not (self.token.isascii() and self.token.isprintable()):
@@ -68,11 +69,10 @@ class Credentials:
         except ValueError, TypeError, KeyError, AttributeError:
             raise login_failure("The cluster's credential is malformed.", WRAP_AGAIN) from None
 
-    def forget(self) -> bool:
-        """Discard what a plugin issued. Return whether there was anything."""
-        had_one = bool(self._issued)
-        self._issued = {}
-        return had_one
+    def forget(self, refused: Identity) -> bool:
+        """Return whether a plugin issued it. Requests that are refused together share one new credential."""
+        self._issued = {text: each for text, each in self._issued.items() if each is not refused}
+        return refused.is_issued
 
     def record_acceptance(self) -> None:
         """End the backoff. A plugin's success does not, because it can keep printing a token that is refused."""
@@ -80,7 +80,7 @@ class Credentials:
 
     def record_refusal(self) -> Unavailable:
         """Delay the plugin's next run, and return the error to raise."""
-        self.forget()
+        self._issued = {}
         cause = f"{self._settings.server} refused the credential. It may have expired."
         return self._backoff.failed(login_failure(cause, _SIGN_IN if self._uses_plugin else WRAP_AGAIN))
 
@@ -163,4 +163,4 @@ def _issued_identity(printed: dict[str, Any], version: str) -> Identity:
         raise ValueError("no credential")
     expiry = status.get("expirationTimestamp")
     expires_at = datetime.fromisoformat(expiry).astimezone(UTC) if expiry else None
-    return Identity((status.get("token") or "").strip(), certificate, expires_at)
+    return Identity((status.get("token") or "").strip(), certificate, expires_at, is_issued=True)

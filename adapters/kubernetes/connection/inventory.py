@@ -70,14 +70,6 @@ class Inventory:
                 await in_parallel(partial(self._list, namespace), outdated)
             return [self._listings[kind.path(namespace)] for kind in kinds]
 
-    def version_of(self, address: Address, freshness: Freshness) -> str | None:
-        """Return the object's resourceVersion, if a current list has it."""
-        path = address.kind.path(address.namespace)
-        if not self._is_current(path, freshness):
-            return None
-        listed = self._listings[path].objects.get(str(address))
-        return listed.version if listed else None
-
     def expire(self) -> None:
         """Have the next preview list every kind again."""
         self._expired_before = next(_SEQUENCE)

@@ -57,9 +57,12 @@ class Request:
         if self.verb is Verb.DELETE:
             return await self._delete(api, address, pins)
         query = {"fieldManager": self.manager, "fieldValidation": "Strict"} | ({} if is_write else {"dryRun": "All"})
+        # The dry run of a custom kind must not be sent ahead of the check that its server honours one.
+        is_repeatable = not is_write and address.kind.is_built_in
+        send = api.ask if is_repeatable else api.http.request
         if self.verb is Verb.POST:
             path = address.kind.path(address.namespace)
-            return await api.http.request("POST", path, query=query, body=_encoded(self.body), is_write=is_write)
+            return await send("POST", path, query=query, body=_encoded(self.body), is_write=is_write)
         if self.verb is Verb.JSON:
             body = [*self.body, *({"op": "add", "path": f"/metadata/{key}", "value": pins[key]} for key in pins)]
         else:
@@ -67,7 +70,7 @@ class Request:
             body = self.body | {"metadata": metadata}
         if self.verb is Verb.APPLY:
             query["force"] = "true"  # the page names the owners of the fields that this takes over
-        return await api.http.request(
+        return await send(
             "PATCH",
             f"{address.path}/{self.subresource}" if self.subresource else address.path,
             query=query,

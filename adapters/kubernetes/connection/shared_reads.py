@@ -1,6 +1,6 @@
 """What the calls of one plan share within a worker. Losing any of it only costs requests."""
 
-from copy import deepcopy
+from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -8,7 +8,6 @@ from adapters.kubernetes.connection.client import KubeClient
 from adapters.kubernetes.connection.discovery import Discovered
 from adapters.kubernetes.connection.inventory import Freshness, Inventory
 from adapters.kubernetes.connection.response_cache import ResponseCache, now_s
-from adapters.kubernetes.objects.fields import Object
 from adapters.kubernetes.objects.kinds import NAMESPACE, Address
 
 PLANS_MAX: Final = 16
@@ -18,6 +17,10 @@ _RULE_GROUPS: Final = frozenset(
     f"{name}.k8s.io" for name in ("rbac.authorization", "admissionregistration", "apiextensions", "apiregistration")
 )
 
+type ReadKey = tuple[Hashable, ...]
+type Reads = dict[ReadKey, Callable[[Any], Awaitable[Any]]]
+"""Functions that read with the `Api` that they are given, by what they ask."""
+
 
 @dataclass(kw_only=True)
 class PlanReads:
@@ -26,20 +29,19 @@ class PlanReads:
     Attributes:
         rules: What the cluster has said about its kinds, the account's rights and the admission of an undo.
         discovered: The result of the latest discovery.
-        to_delete: The objects that the plan deletes, as they were last read, by their path.
+        last_reads: What the latest preview of each call has asked, without the responses.
         checked_write: The preview that has just cleared a call for its write.
     """
 
     inventory: Inventory
     rules: ResponseCache = field(default_factory=lambda: ResponseCache(SHARED_S))
     discovered: Discovered | None = None
-    to_delete: dict[str, Object] = field(default_factory=dict, repr=False)
+    last_reads: dict[Hashable, Reads] = field(default_factory=dict, repr=False)
     checked_write: Any = field(default=None, repr=False)
     used_s: float = field(default_factory=now_s)
 
     def note_write(self, address: Address, *, is_deletion: bool) -> None:
         """Make later calls see what the plan itself has written."""
-        self.to_delete.pop(address.path, None)
         if not is_deletion:  # a controller may respond with objects of any kind
             self.inventory.expire()
         if address.kind.group in _RULE_GROUPS or address.kind.label == NAMESPACE:
@@ -49,22 +51,17 @@ class PlanReads:
 
 @dataclass(kw_only=True)
 class Survey:
-    """One preview of a whole plan or of one call. Nothing is written during it, so no list is read twice."""
+    """One preview of a whole plan or of one call. Nothing is written during it, so no list is read twice.
+
+    Attributes:
+        ahead: The results of the reads that were sent ahead. Each is used once, so a retry asks the cluster again.
+    """
 
     plan: PlanReads
     freshness: Freshness
-    precedes_write: bool
+    ahead: dict[ReadKey, Any] = field(default_factory=dict, repr=False)
     responses: ResponseCache = field(default_factory=lambda: ResponseCache(SHARED_S))
     discovered: Discovered | None = None
-
-    def unchanged_object(self, address: Address) -> Object | None:
-        """Return an object that was read earlier, if a current list shows that it still has that version."""
-        stored = self.plan.to_delete.get(address.path)
-        if stored is None or self.precedes_write:
-            return None
-        if stored["metadata"]["resourceVersion"] != self.plan.inventory.version_of(address, self.freshness):
-            return None
-        return deepcopy(stored)
 
 
 class RecentPlans:

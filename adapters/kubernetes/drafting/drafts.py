@@ -157,10 +157,7 @@ def planned_kinds(call: KubeCall) -> list[Kind]:
 
 async def starting_point(call: KubeCall, address: Address) -> tuple[Object | None, Object | None, Draft | None]:
     """Return the stored object, the object as the plan's earlier calls leave it, and the last of those calls."""
-    survey = call.client.survey
-    live = survey.unchanged_object(address) if survey else None
-    if live is None:
-        live = await call.client.read(address.path)
+    live = await call.client.read(address.path)
     earlier = earlier_draft(call, address)
     if earlier is not None:
         return live, earlier.after, earlier

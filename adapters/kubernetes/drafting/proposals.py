@@ -10,7 +10,7 @@ from adapters.kubernetes.connection.requests import Request, Verb
 from adapters.kubernetes.drafting.arguments import ApplyArguments, ObjectArguments, PatchArguments
 from adapters.kubernetes.drafting.cron_jobs import job_from_cron_job
 from adapters.kubernetes.drafting.deployers import has_record
-from adapters.kubernetes.drafting.drafts import Draft, KubeCall, planned_kinds, starting_point
+from adapters.kubernetes.drafting.drafts import Draft, KubeCall, earlier_drafts, planned_kinds, starting_point
 from adapters.kubernetes.drafting.dropped_fields import with_dropped_fields
 from adapters.kubernetes.drafting.dry_runs import dry_run, dry_run_in_plan
 from adapters.kubernetes.drafting.manifest_requests import creation_request, update_requests
@@ -55,6 +55,10 @@ async def _draft_manifest(call: KubeCall, manifest: Object) -> Draft:
     if call.args.run_cronjob:
         manifest, notes = await job_from_cron_job(call, manifest)
     request = creation_request(manifest)
+    if _is_likely_new(call, address):
+        await call.client.read_ahead(
+            [lambda api: api.read(address.path), lambda api: request.dry_run(api, address, None)]
+        )
     live, before, earlier = await starting_point(call, address)
     if before is not None and not dig(before, "metadata", "deletionTimestamp"):
         return await _draft_update(call, address, manifest, live, before, earlier)
@@ -71,6 +75,14 @@ async def _draft_manifest(call: KubeCall, manifest: Object) -> Draft:
         note = f"It is created only if the deleted object is gone within a minute (finalizers: {finalizers})."
         draft = replace(draft, notes=(note,))
     return await dry_run_in_plan(call, replace(draft, waits=True), live)
+
+
+def _is_likely_new(call: KubeCall, address: Address) -> bool:
+    """Whether a plan's first preview, which has no earlier one to go by, has just met a creation."""
+    if call.stage != "proposal" or address.kind.is_secret or not address.kind.is_built_in:
+        return False
+    earlier = earlier_drafts(call)
+    return bool(earlier) and earlier[-1].before is None
 
 
 async def draft_patch(call: KubeCall) -> Draft:

@@ -24,7 +24,6 @@ class Dependent:
     created: str = ""
     is_adopted: bool = False
     is_generated: bool = False
-    version: str = ""
 
     @property
     def is_rebuilt(self) -> bool:
@@ -49,5 +48,4 @@ def as_dependent(kind: Kind, stored: Object) -> Dependent:
         created=metadata.get("creationTimestamp") or "",
         is_adopted=bool(authors and adopters) and authors.isdisjoint(adopters),
         is_generated=CONTROLLER_MANAGER in authors,
-        version=metadata.get("resourceVersion", ""),
     )

@@ -1,11 +1,9 @@
 """Finds the objects that a deletion takes with it."""
 
-from copy import deepcopy
 from dataclasses import dataclass, replace
 
 from adapters.kubernetes.connection.api import Api
-from adapters.kubernetes.connection.inventory import Freshness, Inventory
-from adapters.kubernetes.drafting.drafts import Draft, KubeCall, earlier_draft, earlier_drafts
+from adapters.kubernetes.drafting.drafts import Draft, KubeCall, earlier_drafts
 from adapters.kubernetes.objects.dependent import Dependent, as_dependent
 from adapters.kubernetes.objects.fields import Object, dig
 from adapters.kubernetes.objects.kinds import DEFINITION, NAMESPACE, Address, Kind, defined_kinds
@@ -34,9 +32,6 @@ async def find_dependents(call: KubeCall, draft: Draft) -> Dependents:
     namespace = address.name if address.kind.label == NAMESPACE else address.namespace
     defined = {kind.label for kind in defined_kinds(draft.before)} if address.kind.label == DEFINITION else set()
     objects, gaps = await _list_all(call.client, namespace, address)
-    survey = call.client.survey
-    if survey and not address.kind.is_secret and earlier_draft(call, address) is None:
-        survey.plan.to_delete[address.path] = deepcopy(draft.before)
     gone = {draft.before["metadata"].get("uid")}
     for earlier in earlier_drafts(call):
         listed = objects.pop(str(earlier.address), None)
@@ -73,9 +68,7 @@ async def _list_all(api: Api, namespace: str, target: Address) -> tuple[dict[str
     for kind in discovered.kinds:
         if {"list", "delete"} <= set(kind.verbs) and kind.label != "Event" and (kind.is_namespaced or not namespace):
             kinds.setdefault(kind.label, kind)
-    inventory = api.survey.plan.inventory if api.survey else Inventory(api.http)
-    freshness = api.survey.freshness if api.survey else Freshness()
-    listings = await inventory.read(list(kinds.values()), namespace, target, freshness)
+    listings = await api.read_inventory(tuple(kinds.values()), namespace, target)
     unlisted = [*discovered.missing, *(each.kind.label for each in listings if not each.is_complete)]
     failed = [*discovered.missing, *(each.kind.label for each in listings if each.has_failed)]
     objects = {name: each for listing in listings for name, each in listing.objects.items()}

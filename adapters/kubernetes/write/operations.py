@@ -71,7 +71,7 @@ class Operation:
         return functions | {"timeout_s": 120.0, "max_run_s": 60.0}
 
     async def preview(self, call: KubeCall) -> Preview:
-        call = sharing.for_preview(call)
+        call = await sharing.for_preview(call)
         fresh_draft = await self._fresh_draft(call)
         preview = await self._preview_draft(call, fresh_draft)
         sharing.keep_for_write(call, fresh_draft)
@@ -171,8 +171,6 @@ class Operation:
         for number in range(TRIES_MAX):
             with suppress(Stale):
                 return await self.draft(call)
-            if call.client.survey:  # the outdated object may be one that the plan remembered
-                call.client.survey.plan.to_delete.clear()
             await asyncio.sleep(PAUSE_S * number)  # controllers update the status in bursts
         raise Unavailable(message=BUSY)
 

@@ -143,6 +143,9 @@ class _MemoryClient:
             self._on_change()
         return Response(status=status, body=json.dumps(document).encode())
 
+    async def connect_for_write(self) -> None:
+        """Do nothing, because there is no connection."""
+
     async def aclose(self) -> None:
         """Do nothing, because there is no connection."""
 
