@@ -12,6 +12,9 @@ _BUSY_SLEEP_S_MAX: Final = 0.1
 _PAUSE_MARGIN_S: Final = 0.02
 _JOINED_VALUES_MAX: Final = 100
 """An expression can be only 1,000 levels deep."""
+_AS_TEXT: Final = (
+    "CASE typeof({0}) WHEN 'integer' THEN {0} WHEN 'text' THEN length({0}) || ':' || {0} ELSE quote({0}) END"
+)
 
 
 class SqliteBatcher(Batcher):
@@ -42,12 +45,11 @@ class SqliteBatcher(Batcher):
         await session.driver.create_function("remit_checksum", 1, zlib.crc32, deterministic=True)
 
     def checksum(self, values: Sequence[str]) -> str:
-        """`quote` would end a text at its first null character."""
+        """`quote` would end a text at its first null character, and is slow to return an integer's digits."""
         if len(values) > _JOINED_VALUES_MAX:
             starts = range(0, len(values), _JOINED_VALUES_MAX)
             values = [self.checksum(values[start : start + _JOINED_VALUES_MAX]) for start in starts]
-        texts = (f"iif(typeof({each}) = 'text', length({each}) || ':' || {each}, quote({each}))" for each in values)
-        row = " || ',' || ".join(texts)
+        row = " || ',' || ".join(map(_AS_TEXT.format, values))
         return f"remit_checksum(CAST({row} AS BLOB))"
 
     def space_separated(self, numbers: Sequence[str]) -> str:

@@ -40,7 +40,7 @@ class Chooser:
         self._portion_rows = 0
         self._portion_chars = 0
         self._height = 0
-        self._previous_key: list[str] = []
+        self._previous_key: object = None
         self._previous_values: list[str | None] = []
 
     async def choose(self) -> None:
@@ -54,10 +54,12 @@ class Chooser:
             is_numbered = batcher.has_integer_key and not tree_keys(target)
             add = self._add_numbered_family if is_numbered else self._add_family
             await target.derived.read(await self._families_query(), add)
-        elif batcher.has_integer_key and not (retest.stored or retest.compared):
-            await target.derived.read(self._numbers_query(batcher), self._add_numbers)
-        else:
+        elif retest.stored or not batcher.has_integer_key:
             await target.derived.read(await self._rows_query(), self._add_row)
+        elif retest.compared:
+            await target.derived.read(await self._rows_query(), self._add_numbered_row)
+        else:
+            await target.derived.read(self._numbers_query(batcher), self._add_numbers)
         self._end_portion()
 
     def _numbers_query(self, batcher: Batcher) -> str:
@@ -145,6 +147,13 @@ class Chooser:
         values = self._target.stored_values(self._stored, iter(result))
         self._portion.values.append(values)
         self._count(1, values)
+
+    def _add_numbered_row(self, result: Sequence[Any]) -> None:
+        if result[0] != self._previous_key:  # a join can match a row twice
+            self._previous_key = result[0]
+            self._portion.numbers.append(int(result[0]))
+            self._portion.digests.append(row_digest(result[1:]))
+            self._count(1)
 
     def _add_row(self, result: Sequence[Any]) -> None:
         target = self._target

@@ -74,15 +74,15 @@ class Narrowing:
             rows = await self._with_same_families(rows)
         if not has_signs:
             return rows
-        if rows.numbers:  # the table has gained a foreign key to itself, for which the rows are not ordered
+        if rows.numbers and foreign_keys:  # the table has gained a key to itself, for which the rows are not ordered
             raise target.schema_changed()
         items = source.select_list(table, [*table.key, *self._retest.compared], alias)
         items += [f"(SELECT count(*) {referring_rows(target, key)})" for key in foreign_keys]
         result = await source.session.run(f"SELECT {', '.join(items)} {clauses}")
         width = len(table.key)
-        current = {tuple(map(source.dialect.decode, row[:width])): row[width:] for row in result.rows}
-        wanted = [self._is_unchanged(rows, index, current.get(tuple(key))) for index, key in enumerate(rows.keys)]
-        return rows.where(wanted)
+        keys = [[source.dialect.decode(row[at]) for row in result.rows] for at in range(width)]
+        current = self._aligned(rows, keys, (row[width:] for row in result.rows))
+        return rows.where([self._is_unchanged(rows, index, now) for index, now in enumerate(current)])
 
     async def _were_edited_before(self, rows: Portion) -> list[bool]:
         """Tell for each row whether it was edited between the preview and the choice."""
@@ -167,7 +167,7 @@ class Narrowing:
         )
         return [self._aligned(rows, found[: len(key)], map(self._batcher.plain, each)) for each in found[len(key) :]]
 
-    def _aligned(self, rows: Portion, keys: Sequence[Sequence[str]], values: Iterable[str]) -> list[str | None]:
+    def _aligned[T](self, rows: Portion, keys: Sequence[Sequence[Any]], values: Iterable[T]) -> list[T | None]:
         """Return the value for each of the rows, or None if its key is not in the columns `keys`."""
         if rows.numbers:
             by_number = dict(zip(map(int, map(self._batcher.plain, keys[0])), values, strict=True))
@@ -198,6 +198,8 @@ class Narrowing:
         width = len(self._retest.compared)
         if current is None or (width and row_digest(current[:width]) != rows.digests[index]):
             return False
+        if len(current) == width:
+            return True
         # The keys of a tree have no stored count: every chosen child has gone in an earlier batch.
         allowed = iter(rows.counts[index] if rows.counts else ())
         return all(int(count) <= next(allowed, 0) for count in current[width:])

@@ -9,7 +9,6 @@ to them.
 
 import json
 import zlib
-from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
@@ -65,9 +64,10 @@ async def guarded_family(target: Target, retest: Retest) -> list[Watched]:
 
 def family_numbers(key: Sequence[str], listed: str) -> Iterator[int]:
     """Yield a number for each checksum of a row's family. Equal rows, and one with two parents, get different ones."""
-    for checksum, count in Counter(listed.split(",")).items():
-        for occurrence in range(count):
-            yield zlib.crc32(ascii((*key, checksum, occurrence)).encode())
+    occurrences: dict[str, int] = {}
+    for checksum in listed.split(","):
+        occurrences[checksum] = occurrences.get(checksum, -1) + 1
+        yield zlib.crc32(ascii((*key, checksum, occurrences[checksum])).encode())
 
 
 async def previewed_rows(

@@ -28,7 +28,7 @@ class Portion:
     """Some chosen rows. Each list has an entry for every row, or is empty.
 
     Attributes:
-        numbers: The keys, if they are single integers and nothing but checksums is stored.
+        numbers: The keys, if they are single integers and no new values are stored.
         keys: The keys otherwise.
         values: The new values of `Retest.stored`.
         digests: The digests of `Retest.compared`.

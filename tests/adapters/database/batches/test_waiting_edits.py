@@ -1,8 +1,15 @@
 """A change in batches keeps what someone has edited since its preview."""
 
+import hashlib
+import re
+import zlib
+from unittest.mock import patch
+
 import pytest
 
+from adapters.database.batches.choice import differences
 from adapters.database.batches.choice.differences import DifferenceTable
+from adapters.database.connection.session import Session, with_parameters
 from tests.adapters.database.batches.running import items, propose
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import Writer, numbers
@@ -133,6 +140,42 @@ async def test_nothing_is_changed_if_the_edited_rows_are_too_many_to_name(lite):
     lite.sql("UPDATE item SET n = 40 WHERE id % 2 = 0")
     assert (await writer.refused(change.apply())).code == "current_value_changed"
     assert lite.sql("SELECT count(*) FROM item WHERE n = 5") == [(0,)]
+
+
+@on_all_databases
+async def test_an_update_that_compares_its_rows_finds_adjacent_ones_by_their_range(db, monkeypatch):
+    change = await (await propose(Writer(db, items(3_000)), "UPDATE item SET n = 5", 3_000)).choose()
+    sent = []
+    translating = Session.translating
+
+    def recording(session, *statements):
+        sent.extend(with_parameters(each)[0] for each in statements)
+        return translating(session, *statements)
+
+    monkeypatch.setattr(Session, "translating", recording)
+    await change.apply()
+    assert others(db, 5) == []
+    assert any("BETWEEN" in sql for sql in sent)
+    assert not [sql for sql in sent if "item" in sql and re.search(r"\b2001\b\W+2002\b\W+2003\b", sql)]
+
+
+@on_all_databases
+async def test_an_update_skips_an_edited_row_among_scattered_and_negative_keys(db):
+    writer = Writer(db, f"{items(90)} UPDATE item SET id = -id WHERE id > 60")
+    change = await (await propose(writer, "UPDATE item SET n = 5 WHERE id % 3 = 0", 30)).choose()
+    db.sql("UPDATE item SET n = 40 WHERE id IN (-63, 4, 6)")
+    await change.apply()
+    assert change.result.output["skipped_rows"] == ["item -63", "item 6"]
+    assert db.sql("SELECT count(*) FROM item WHERE n = 5") == [(28,)]
+
+
+def test_a_table_hashes_many_numbers_at_once_into_the_cells_of_release_0_14():
+    table = DifferenceTable.for_differences(2_000)
+    with patch.object(differences, "_hashes", wraps=differences._hashes) as hashes:
+        for number in (0, 2**32 - 1, *(zlib.crc32(b"%d" % each) for each in range(5_000))):
+            table.add(number)
+        assert hashlib.sha256(table.pack().encode()).hexdigest().startswith("3f63016b39a99f1a")
+    assert hashes.call_count < 10
 
 
 @pytest.mark.parametrize("count", [1, 10, 200, 2_000])
