@@ -3,7 +3,9 @@
 import os
 import re
 import sqlite3
+import sys
 from collections.abc import AsyncGenerator, Collection, Sequence
+from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 from weakref import WeakSet
@@ -21,6 +23,8 @@ from remit import ErrorCode, Rejected, Unavailable
 
 _STEPS_PER_CHECK: Final = 20_000
 _BATCH_ROWS: Final = 100
+_BATCH_ROWS_MAX: Final = 2_000
+_BATCH_BYTES: Final = 2**20
 _WRITER_CACHE_KIB: Final = 16_384
 """Changed pages that do not fit are written before the commit, often repeatedly. Without WAL, that stops readers."""
 _READER_VALUE_BYTES_MAX: Final = 100_000_000
@@ -56,6 +60,19 @@ def _mentions(text: str, name: str) -> bool:
     return re.search(rf"(?<![a-z_]){re.escape(name.strip())}(?![a-z0-9_])", text) is not None
 
 
+class _Cursor(sqlite3.Cursor):
+    def fetchmany(self, size: int | None = 1) -> list[Any]:
+        """Return fewer rows than asked for if they are large."""
+        rows: list[Any] = []
+        taken_bytes = 0
+        while taken_bytes < _BATCH_BYTES and (wanted := min((size or 1) - len(rows), _BATCH_ROWS)):
+            if not (more := super().fetchmany(wanted)):
+                break
+            rows += more
+            taken_bytes += sum(map(sys.getsizeof, chain.from_iterable(more)))
+        return rows
+
+
 class _Connection(sqlite3.Connection):
     """SQLite keeps a closed connection's locks while one of its statements is unfinished, so this ends them first."""
 
@@ -64,7 +81,7 @@ class _Connection(sqlite3.Connection):
         self._cursors = WeakSet[sqlite3.Cursor]()
 
     def execute(self, sql: str, parameters: Any = (), /) -> sqlite3.Cursor:
-        cursor = self.cursor()
+        cursor = self.cursor(_Cursor)
         self._cursors.add(cursor)
         return cursor.execute(sql, parameters)
 
@@ -187,7 +204,10 @@ class SqliteSession(Session):
     async def _stream_all(self, statements: Sequence[Statement]) -> AsyncGenerator[tuple[int, Row]]:
         for index, statement in enumerate(statements):
             cursor = await self.cursor(*with_parameters(statement))
-            while batch := await cursor.fetchmany(_BATCH_ROWS):
+            fetched = 0
+            # Each fetch waits for another thread. They grow slowly, because the caller may want no more rows.
+            while batch := list(await cursor.fetchmany(min(max(fetched // 4, _BATCH_ROWS), _BATCH_ROWS_MAX))):
+                fetched += len(batch)
                 for row in batch:
                     yield index, tuple(row)
 
