@@ -2,8 +2,9 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Set
+from collections.abc import Awaitable, Callable, Mapping, Sequence, Set
 from dataclasses import dataclass
+from functools import cached_property
 from typing import ClassVar
 
 from adapters.database.connection.rounds import ask_all, together
@@ -33,8 +34,8 @@ class Screened:
     mentioned: Mapping[Name, Table]
     is_checked: bool = False
 
-    @property
-    def read_tables(self) -> list[Table]:
+    @cached_property
+    def read_tables(self) -> Sequence[Table]:
         """The relations in which it searches. A column or an alias can have a relation's name too."""
         used = [(each.schema, each.name) for each in references(self.statement.text) if each.use == "select"]
         tables = [self.mentioned[name] for name in used if name in self.mentioned]

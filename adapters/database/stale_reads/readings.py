@@ -145,10 +145,11 @@ class Reading:
 
     def teaches(self, written: WrittenRow) -> bool:
         """Whether the result has a name that the query lacks, and by which the write may have chosen the row."""
-        names = self.table.names_of(written)
-        chosen_by = [each for each in names if each.words in written.selection.literals] or names
+        literals = written.selection.literals
         found = self.matches.names.get(written, {})
-        unasked = [each for each in chosen_by if each in found and each not in self.named_in_sql.get(written, ())]
+        unasked = [each for each in found if each not in self.named_in_sql.get(written, ())]
+        if unasked and any(each.words in literals for each in self.table.names_of(written)):
+            unasked = [each for each in unasked if each.words in literals]
         if self.used:
             return bool(unasked)
         # Another table's own ID may be the same number.

@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from itertools import islice
 from typing import Any, Final, NamedTuple
 
 from adapters.database.reads.results import CUT
@@ -183,7 +184,7 @@ class WrittenTable:
     def has_named_keys(self) -> bool:
         """Whether each row has its primary key among its names."""
         key = set(self.table.key)
-        return bool(key) and all(key <= {name.column for name in self.names_of(each)} for each in self.rows)
+        return bool(key) and all(key <= {name.column for name in self._own_names[each]} for each in self.rows)
 
     @cached_property
     def rows_by_key(self) -> dict[Key, dict[tuple[str, ...], WrittenRow]]:
@@ -196,9 +197,13 @@ class WrittenTable:
             index[key] = {forms: rows[0] for forms, rows in groups.items() if forms and len(rows) == 1}
         return index
 
-    def names_of(self, written: WrittenRow) -> list[Name]:
-        """Return the values of a row's keys and labels, and those by which the write has chosen it."""
-        return self._names_by_row[written]
+    def names_of(self, written: WrittenRow) -> Iterator[Name]:
+        """Yield the values of a row's keys and labels, and those by which the write has chosen it.
+
+        The rows of a statement share its texts, of which a file has thousands, so those names are made on demand.
+        """
+        yield from self._own_names[written]
+        yield from (Name(written, "", words) for words in self._foreign_texts[written.selection])
 
     def is_chosen_by_id(self, written: WrittenRow) -> bool:
         """Whether the write has a value that can come from a ticket, and not just a range, a state or a date."""
@@ -226,7 +231,10 @@ class WrittenTable:
         """Yield the names that occur among these words."""
         for length in self._name_lengths:
             for start in range(len(words) - length + 1):
-                yield from self._names_by_words.get(words[start : start + length], ())
+                part = words[start : start + length]
+                yield from self._names_by_words.get(part, ())
+                for rows in self._rows_by_foreign_text.get(part, ()):
+                    yield from (Name(written, "", part) for written in rows)
 
     def may_be_named_in(self, text: str) -> bool:
         """Rule out most reads by their JSON text, which costs far less than parsing them."""
@@ -257,7 +265,7 @@ class WrittenTable:
         return {noun, noun.removesuffix("s"), noun.removesuffix("es"), re.sub("ies$", "y", noun)}
 
     @cached_property
-    def _names_by_row(self) -> dict[WrittenRow, list[Name]]:
+    def _own_names(self) -> dict[WrittenRow, list[Name]]:
         return {written: list(self._names(written)) for written in self.rows}
 
     def _names(self, written: WrittenRow) -> Iterator[Name]:
@@ -270,8 +278,6 @@ class WrittenTable:
             is_chosen_by = name in chosen_by and words in selection.literals
             if words and (name in self._naming_columns or is_identifier or is_chosen_by):
                 yield Name(written, name, words[:_NAME_WORDS_MAX])
-        for words in self._foreign_texts[selection]:
-            yield Name(written, "", words[:_NAME_WORDS_MAX])
 
     @cached_property
     def _foreign_texts(self) -> dict[Selection, set[Words]]:
@@ -284,7 +290,19 @@ class WrittenTable:
             if texts[selection]:
                 forms = (self.present(written, name) for name in selection.columns)
                 texts[selection] -= {words_of(each) for each in forms if isinstance(each, str)}
-        return texts
+        return {selection: {words[:_NAME_WORDS_MAX] for words in left} for selection, left in texts.items()}
+
+    @cached_property
+    def _rows_by_foreign_text(self) -> dict[Words, list[list[WrittenRow]]]:
+        """For each of those strings, the rows of each statement that has it."""
+        chosen = defaultdict(list)
+        for written in self.rows:
+            chosen[written.selection].append(written)
+        index = defaultdict(list)
+        for selection, texts in self._foreign_texts.items():
+            for words in texts:
+                index[words].append(chosen[selection])
+        return dict(index)
 
     @cached_property
     def _naming_columns(self) -> list[str]:
@@ -300,19 +318,21 @@ class WrittenTable:
     @cached_property
     def _names_by_words(self) -> dict[Words, list[Name]]:
         index = defaultdict(list)
-        for names in self._names_by_row.values():
+        for names in self._own_names.values():
             for name in names:
                 index[name.words].append(name)
         return dict(index)
 
     @cached_property
     def _name_lengths(self) -> Sequence[int]:
-        return sorted({len(words) for words in self._names_by_words})
+        return sorted({len(words) for words in (*self._names_by_words, *self._rows_by_foreign_text)})
 
     @cached_property
     def _searched_words(self) -> dict[str, re.Pattern[str]] | None:
         """A part of each name that no quoting or escaping changes, or None if a search would rule out too little."""
-        names = [name.words for names in self._names_by_row.values() for name in names]
+        names = list(
+            islice((name.words for each in self.rows for name in self.names_of(each)), _SEARCHED_NAMES_MAX + 1)
+        )
         forms = [forms[-1] for rows in self.rows_by_key.values() for forms in rows]
         if len(names) > _SEARCHED_NAMES_MAX:
             return None

@@ -66,16 +66,19 @@ def reachable(text: Fragment, action: str) -> Iterator[tuple[int, Reach]]:
     blocks: list[_Block] = []
     running = Reach.ALWAYS
     after_statement = Reach.ALWAYS
-    for index in range(len(text)):
-        _follow_blocks(blocks, text, index, action)
-        branch = min((block.reach for block in blocks), default=Reach.ALWAYS)
-        if text.at(index) == "return" and text.at(index + 1) not in ("next", "query"):
-            after_statement = branch.opposite
-        elif text.at(index) == ";":
-            running = min(running, after_statement)
-        elif _starts_handler(text, index):
-            running = after_statement = Reach.MAYBE
-        if reach := min(running, branch):
+    reach = Reach.ALWAYS
+    for index, token in enumerate(text.tokens):
+        if token.kind == "word" or token.text == ";":  # most tokens of a long statement are values
+            _follow_blocks(blocks, text, index, action)
+            branch = min((block.reach for block in blocks), default=Reach.ALWAYS)
+            if text.at(index) == "return" and text.at(index + 1) not in ("next", "query"):
+                after_statement = branch.opposite
+            elif text.at(index) == ";":
+                running = min(running, after_statement)
+            elif _starts_handler(text, index):
+                running = after_statement = Reach.MAYBE
+            reach = min(running, branch)
+        if reach:
             yield index, reach
 
 
@@ -131,8 +134,9 @@ def _value(text: Fragment, action: str) -> Reach:
 
 def references(text: Fragment, action: str = "") -> dict[Reference, bool]:
     """Return what the code uses, and for each whether an error in it is certain to stop the code."""
-    catches_errors = any(_starts_handler(text, index) for index in range(len(text)))
-    queries = {token.text for index, token in enumerate(text.tokens) if _names_query(text, index)}
+    words = [index for index, token in enumerate(text.tokens) if token.kind == "word"]
+    catches_errors = any(_starts_handler(text, index) for index in words)
+    queries = {text.tokens[index - 1].text for index in words if index and _starts_query(text, index)}
     found: dict[Reference, bool] = {}
     for index, reach in reachable(text, action):
         reference = _reference(text, index)
@@ -144,9 +148,9 @@ def references(text: Fragment, action: str = "") -> dict[Reference, bool]:
     return found
 
 
-def _names_query(text: Fragment, index: int) -> bool:
-    """Whether a WITH clause defines the name at this position."""
-    return text.at(index + 1) == "as" and text.at(index + 2) in ("(", "materialized", "not")
+def _starts_query(text: Fragment, index: int) -> bool:
+    """Whether a WITH clause defines the name before this position."""
+    return text.at(index) == "as" and text.at(index + 1) in ("(", "materialized", "not")
 
 
 def _reference(text: Fragment, index: int) -> Reference | None:

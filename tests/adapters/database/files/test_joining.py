@@ -3,9 +3,13 @@
 import csv
 import io
 import json
+from unittest.mock import patch
 
 import pytest
 
+from adapters.database.stale_reads import written
+from adapters.database.statement.routine_code import references
+from adapters.database.statement.text import Fragment, tokenize
 from tests.adapters.database.wrapping import wrapped
 from tests.support.connectors import call, connected, message
 from tests.support.database.files import as_prices, give, loading, price_list, price_update, workbook
@@ -161,3 +165,26 @@ async def test_a_file_cannot_hide_a_table_run_in_batches_or_be_a_path(lite, desk
         assert (await agent.propose("shop_sql", arguments | {"in_batches": True}))["code"] == "invalid_argument"
         path = arguments | {"files": [file | {"ref": str(desk.settings)}]}
         assert (await agent.propose("shop_sql", path))["code"] == "invalid_argument"
+
+
+async def test_the_work_on_a_files_texts_is_in_proportion_to_its_rows(lite, desk):
+    rows = 300
+    await shop(desk, lite, rows)
+    content = "id,name\n" + "".join(f"{number},Tea no. {number}\n" for number in range(1, rows + 1))
+    sql = "UPDATE product SET name = f.name FROM f WHERE f.id = product.id"
+    async with connected(desk) as agent:
+        files = [{"name": "f", "ref": await give(desk, content), "columns": {"id": "integer", "name": "text"}}]
+        await agent.read("shop_sql", sql="SELECT id, name FROM product WHERE id < 5")
+        with patch.object(written, "Name", wraps=written.Name) as names:
+            waiting = await agent.propose("shop_sql", loading(sql, rows, files))
+    assert waiting["state"] == "AWAITING_APPROVAL", message(waiting)
+    assert rows <= names.call_count < 20 * rows
+
+
+def test_the_search_for_what_a_statement_uses_passes_over_its_values():
+    values = ", ".join(f"({number}, 'end')" for number in range(1_000))
+    text = tokenize(f"WITH f AS (VALUES {values}) SELECT lower(name) FROM product, f", "postgresql")
+    with patch.object(Fragment, "at", autospec=True, side_effect=Fragment.at) as looks:
+        found = references(text)
+    assert {("call", "", "lower"), ("select", "", "product")} <= found.keys()
+    assert looks.call_count < 1_000
