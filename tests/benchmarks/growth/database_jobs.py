@@ -5,6 +5,7 @@ import json
 from tests.adapters.database.wrapping import change
 from tests.benchmarks.growth import inputs
 from tests.support.connectors import call
+from tests.support.database.files import as_prices, give, loading, price_list
 
 
 def new_table(watch, rows, columns=2, value="' text ' || n"):
@@ -62,6 +63,27 @@ async def export_orders(watch, rows):
     assert result["untrusted"]["exported_rows"] == rows
     await watch.open_pages(f"/exports/{result['command_id']}", f"/exports/{result['command_id']}/file")
     await watch.run_command("download", result["command_id"], "--out", str(watch.folder / f"{table}.csv"))
+
+
+async def load_prices(watch, rows):
+    table, _ = new_table(watch, rows, 1)
+    with watch.stage("give"):
+        ref = await give(watch.desk, price_list(rows, f"{table.removeprefix('item_')}.50"))
+    await watch.open_pages("/files")
+    sql = f"UPDATE {table} SET field_0 = f.unit_price FROM f WHERE id = CAST(f.sku AS integer)"
+    await watch.write(watch.agent.propose("shop_sql", loading(sql, rows, as_prices(ref))))
+
+
+async def undo_rows(watch, rows, named):
+    table, _ = new_table(watch, rows)
+    done = await watch.agent.approve(await propose(watch, f"UPDATE {table} SET field_0 = 'new' WHERE id > 0", rows))
+    options = [word for key in _keys(named) for word in ("--row", f"{table} {key}")]
+
+    async def propose_undo():
+        return await watch.agent.settled((await watch.desk.asks("undo", done["command_id"], *options)).document)
+
+    await watch.write(propose_undo(), undo=False)
+    assert watch.database.sql(f"SELECT count(*) FROM {table} WHERE field_0 = 'new'") == [(rows - named,)]
 
 
 async def replace_value(watch, before, after, rows=20):
@@ -166,6 +188,9 @@ JOBS = {
     "plan of SQL, calls": (5, plan),
     "stale read, rows": (40, lambda watch, n: refused_as_stale(watch, n, 3)),
     "stale read, columns": (12, lambda watch, n: refused_as_stale(watch, 20, n)),
+    "loaded file, rows": (1000, load_prices),
+    "undo --row, changed rows": (500, lambda watch, n: undo_rows(watch, n, 1)),
+    "undo --row, names": (200, lambda watch, n: undo_rows(watch, 2 * n, n)),
     "export, rows": (5000, export_orders),
     "masked query, rows": (300, lambda watch, n: query_beside_secrets(watch, rows=n)),
     "masked query, columns": (20, lambda watch, n: query_beside_secrets(watch, expressions=n)),
