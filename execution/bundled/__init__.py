@@ -18,5 +18,7 @@ the approver types) and `mode`. Other fields are shown under their own names.
 To change a saga, add a version, because a command finishes or is compensated on the definition it started with. Make
 the new version the intent's `definition` and list the previous one, with the same configured times, in `older` until no
 command uses it. Give new parameters a default that keeps the old behaviour and the approved hash. A worker leaves
-commands whose definition it lacks to other workers.
+commands whose definition it lacks to other workers. Record the new version in `server/intents/registry.py` too, because
+a home imports only the intents and adapters that it configures. For publishing, first move the current list from
+`saga.py` to `earlier_versions.py`, and afterwards pin the new one with `python -m tests.upgrades.pinned_publishing`.
 """

@@ -1,6 +1,7 @@
 """Decides whether `remit up` forks its roles, and imports what they share.
 
 These lists only affect speed and memory: a role imports whatever is missing from them when it needs it.
+Importing a listed module must read no secret, start no thread and open no connection, because the fork comes later.
 """
 
 import gc
