@@ -24,6 +24,8 @@ from server.runtime.children.fork_server import ForkedProcess, ForkServer, Role
 RESTART_S_MAX: Final = 30.0
 STOP_MARGIN_S: Final = 15.0
 POLL_S: Final = 0.05
+_SAID_BY_UP: Final = ("credentials readable:", "questions.open:")
+"""Warnings about what `remit up` reports itself: who can read the home, and each approval or review that waits."""
 _READY: Final = ("listening at", "worker is up")
 
 log = logging.getLogger("remit.up")
@@ -165,7 +167,7 @@ class ChildSupervisor:
             child.ready = True
             if self._started:
                 log.info("The %s is running%s.", child.name, " again" * child.has_exited)
-        elif message.startswith("credentials readable:") and not self.verbose:  # `remit up` says this itself
+        elif message.startswith(_SAID_BY_UP) and not self.verbose:
             return
         elif not child.ready:  # every process runs the same checks at startup
             if message in self._startup_warnings:
