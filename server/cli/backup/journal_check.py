@@ -15,6 +15,7 @@ class JournalCheck:
 
     fix: str
     commands: int | None = None
+    is_of_earlier_release: bool = False
     absent_archives: list[str] = field(default_factory=list)
 
     @property
@@ -31,6 +32,7 @@ class JournalCheck:
         except StoreError as error:
             if error.code not in (ErrorCode.STORE_TOO_OLD, ErrorCode.STORE_TOO_NEW):
                 raise CommandFailed("backup_damaged", f"The journal is damaged: {error.what}.", self.fix) from None
+            self.is_of_earlier_release = error.code == ErrorCode.STORE_TOO_OLD
 
     async def _verify(self, home: Path) -> None:
         from server.app import open_for_inspection

@@ -8,18 +8,13 @@ import typer
 
 from server.cli.backup.interruption import cleaning_up_on_sigterm
 from server.cli.backup.journal_check import JournalCheck
+from server.cli.backup.settling import FREEZE_STEPS
 from server.cli.options import HomeOption, JsonOption, with_home, with_installation
 from server.cli.output import Output, pluralize, text_line
 from server.exits import CommandFailed
 
-FREEZE_STEPS: Final = (
-    "\nReads and writes are frozen, because Remit cannot know what was sent after the backup.",
-    "If Remit did not run after it, run `remit confirm-move`. Otherwise:",
-    "  1. Run `remit checkpoint --restart`, then `remit up`. Wait until the old processes have been stopped for "
-    "two minutes.",
-    "  2. Remit settles what it can read. Check each item left in `remit review ls` in its system, and rule on it.",
-    "  3. Approved commands in `remit ls` will run, so cancel any that you stopped after the backup.",
-    "  4. Run `remit freeze off`, and add your approval rules again (`remit rule ls` lists them).",
+_MIGRATE_STEP: Final = (
+    "\nThe backup is of an earlier release. Follow the notes of `remit upgrade --check`, and run `remit migrate`."
 )
 _LOAD_STEPS: Final = (
     "\nThis home has a copy of its PostgreSQL journal, which `remit verify` can check. It does not start yet.",
@@ -62,10 +57,13 @@ def restore(
     access, about_access = _finish_access(folder)
     missing = [path for path in manifest.to_provide if not os.path.exists(path)]
     needs_loading = _needs_loading(folder)
+    steps = list(about_access)
+    if check.is_of_earlier_release and not home_only:
+        steps.append(_MIGRATE_STEP)
     if needs_loading:
-        steps = [*about_access, *_LOAD_STEPS]
+        steps += _LOAD_STEPS
     else:
-        steps = [*about_access, *_confirmation_steps(access), *_journal_steps(folder, home_only=home_only)]
+        steps += [*_confirmation_steps(access), *_journal_steps(folder, home_only=home_only)]
     if previous is None:
         when = "start Remit" if home_only else "lift the freeze"
         steps.append(f"Before you {when}, set again any limit that agents or systems got after the backup.")

@@ -2,14 +2,16 @@
 
 import json
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from _remit import files
+from server.cli.backup.settling import settling_steps
 from server.cli.help_text import new_command_group
-from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_installation
+from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_home, with_installation
 from server.cli.output import Output, render_document, render_table, text_line
 from server.configuration.roles import OperatorVerb
 from server.exits import CommandFailed
@@ -32,7 +34,7 @@ def register(app: typer.Typer) -> None:
 def write(
     context: typer.Context,
     restart: Annotated[
-        bool, typer.Option("--restart", help="Start a new checkpoint history after restoring a backup.")
+        bool, typer.Option("--restart", help="After a restore, start a new history and print the steps that are left.")
     ] = False,
     operator: OperatorOption = None,
     home: HomeOption = None,
@@ -58,10 +60,12 @@ def write(
             "file": str(checkpoints.export_file(at.config)),
             "public_key": checkpoints.signing_key(at.config).public_key().encode(),
         }
+        steps = await at.store.read(partial(settling_steps, at.tenant)) if restart else []
+        steps = [with_home(step, home) for step in steps]
         Output(as_json).show(
-            data,
+            data | {"next_steps": steps},
             text_line(f"Signed and exported a checkpoint of {made.size} events.", "bold green"),
-            render_document(data),
+            *(map(text_line, steps) if steps else [render_document(data)]),
         )
 
     with_installation(home, run_write)

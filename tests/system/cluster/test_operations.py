@@ -12,7 +12,6 @@ import pytest
 
 from server.configuration.loader import load_config
 from server.simulation.sandbox import healthchecks
-from tests.repo.tree import text
 from tests.support.engine.postgresql import Database
 from tests.support.sampling import sampled
 from tests.support.services import free_port
@@ -28,9 +27,9 @@ OPEN_REVIEWS = (
 IN_DOUBT = "SELECT count(*) FROM commands WHERE state IN ('OUTCOME_UNKNOWN', 'RECONCILING')"
 
 
-def documented_commands():
-    """Return the commands of restore steps 3 to 6, except the one for a single review."""
-    steps = re.search(r"record the rollback.*?\n7\. ", text("docs/guides/backup-and-upgrade.md"), re.DOTALL)[0]
+def printed_commands(cluster):
+    """Return the commands of the steps that Remit prints after a restore, except the one for a single review."""
+    steps = " ".join(cluster.remit("checkpoint", "--restart")["next_steps"])
     return [shlex.split(command) for command in re.findall(r"`remit ([^`]+)`", steps) if "REVIEW" not in command]
 
 
@@ -66,7 +65,7 @@ def test_one_pass_through_the_restore_steps_releases_every_waiting_article(postg
             assert cluster.sql("TABLE pauses") == []
             assert cluster.sql("SELECT FROM commands WHERE parent_id IS NOT NULL AND not_before_ms IS NOT NULL") == []
 
-            for words in documented_commands():
+            for words in printed_commands(cluster):
                 cluster.remit(*words)
             for command in commands:
                 digest = cluster.remit("approve", command, "--show")["content_hash"]

@@ -5,6 +5,7 @@ import gzip
 import io
 import itertools
 import os
+import re
 import signal
 import sqlite3
 import subprocess
@@ -55,6 +56,16 @@ async def test_a_backup_taken_under_load_restores_elsewhere_with_its_waiting_app
             await copy.approve(status)
             assert (await agent.settled(status))["state"] == "SUCCESS"
     assert [call["arguments"]["text"] for call in upstream.received()] == ["finished", "a", "b"]
+
+
+def test_an_idle_journal_gets_only_the_steps_that_it_needs_until_its_freeze_is_lifted(backed_up, tmp_path):
+    copy = Desk(tmp_path / "restored")
+    restored = copy.remit("restore", str(backed_up[1]), as_json=False).stdout
+    assert f"`remit checkpoint --restart --home {copy.home}`" in restored
+    steps = " ".join(copy.remit("checkpoint", "--restart").document["next_steps"])
+    assert re.findall(r"`remit ([^`]+) --home ", steps) == ["access ls", "freeze off"]
+    assert copy.remit("freeze", "off").code == 0
+    assert copy.remit("checkpoint", "--restart").document["next_steps"] == []
 
 
 def test_a_backup_leaves_out_a_side_file_that_is_being_written(backed_up, tmp_path):
