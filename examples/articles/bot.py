@@ -1,4 +1,4 @@
-"""Proposes a day's articles with their pictures, or refreshes one. It needs the output of `remit bot add`.
+"""Proposes a day's articles with their pictures, or refreshes one. It needs the variables from `remit bot add`.
 
 pip install httpx
 python bot.py publish articles.json
@@ -27,7 +27,7 @@ http = httpx.Client(transport=transport, headers={"Accept": "application/json, t
 def sign_in() -> None:
     for name in ("REMIT_URL", "REMIT_TOKEN_URL", "REMIT_CLIENT_ID", "REMIT_CLIENT_SECRET"):
         if not environ.get(name):
-            sys.exit(f"{name} is not set. Load the output of `remit bot add` into the environment.")
+            sys.exit(f"{name} is not set. Load the file that `remit bot add` wrote into the environment.")
     login = (environ["REMIT_CLIENT_ID"], environ["REMIT_CLIENT_SECRET"])
     response = http.post(environ["REMIT_TOKEN_URL"], auth=login, data={"grant_type": "client_credentials"}, timeout=60)
     http.headers["Authorization"] = f"Bearer {body_of(response)['access_token']}"

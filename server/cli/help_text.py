@@ -158,7 +158,7 @@ people self-approval staging
 people two-approvers shop --deleted-rows 100
 people emergency ann
 people confirm-restore
-bot add nightly --system blog --unpublish --secret
+bot add nightly --system blog --unpublish --secret --out nightly.env
 bot add nightly --owner ann --system shop --until 90d
 bot add tickets --system shop --secret --webhook https://example.org/hook
 bot ls

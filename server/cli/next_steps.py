@@ -34,7 +34,7 @@ def for_site(site: str, home_option: str) -> list[str]:
     """Return the steps for a site that no agent uses yet."""
     return [
         "Next, to publish from a pipeline, save a bot's credentials and start Remit:",
-        f"  (umask 077; {_bot_command(site)}{home_option} >> ~/nightly.env)",
+        f"  {_bot_command(site)}{home_option}",
         f"  remit up{home_option}",
         "With --webhook URL in the first command, Remit posts each outcome to your pipeline.",
         "",
@@ -69,7 +69,7 @@ def _bots(config: Config) -> list[str]:
 
 
 def _bot_command(site: str) -> str:
-    return f"remit bot add nightly --system {site} --unpublish --secret"
+    return f"remit bot add nightly --system {site} --unpublish --secret --out ~/nightly.env"
 
 
 def _client_command(home_option: str) -> list[str]:

@@ -9,6 +9,7 @@ import typer
 from _remit.error_codes import ErrorCode
 from server.cli.options import HomeOption, JsonOption, with_installation
 from server.cli.output import Output, pluralize, text_line
+from server.cli.output_file import create_output_file
 from server.exits import CommandFailed, ExitCode
 
 if TYPE_CHECKING:
@@ -47,7 +48,7 @@ def download(
             _print(content)
             return
         path = out or Path(export.name)
-        _save(path, content)
+        create_output_file(path, content)
         rows, size, note = export.summary
         data = {"command_id": read_id, "file": str(path.absolute()), "rows": rows, "bytes": size, "note": note}
         said = f"Saved {pluralize(rows, 'row')} to {path}. {escape_invisible(note)}"
@@ -61,16 +62,3 @@ def _print(content: bytes) -> None:
         fix = "Name a file, or send the output to another program."
         raise CommandFailed(ErrorCode.USAGE, "An export is not printed on a terminal.", fix, ExitCode.USAGE)
     sys.stdout.buffer.write(content)
-
-
-def _save(path: Path, content: bytes) -> None:
-    from capabilities.errors import KeyFileCode, KeyFileError
-    from capabilities.keyfile import create_private_file
-
-    try:
-        create_private_file(path, content)
-    except KeyFileError as error:
-        fix = "Name another file with --out."
-        if error.code == KeyFileCode.EXISTS:
-            raise CommandFailed("file_exists", f"{path} already exists.", fix) from None
-        raise CommandFailed("folder_unusable", f"The folder of {path} is missing or not writable.", fix) from None

@@ -1,6 +1,9 @@
 """`remit bot`: gives a program, such as a CI job, its own access."""
 
 import asyncio
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
@@ -28,6 +31,7 @@ from server.exits import CommandFailed, ExitCode
 from server.operations.access.limit_options import LimitOptions
 
 if TYPE_CHECKING:
+    from server.configuration.settings import Settings
     from server.jobs.bot_status import Bot
     from server.operations.access.signing import ActingOperator
     from server.operations.people.bots import BotChange, BotResult
@@ -70,7 +74,7 @@ _ISSUER_START_S: Final = 60
 _ISSUER_POLL_S: Final = 0.1
 _ADD_SECTIONS: Final = {
     "What the bot may do": "--system --read-only --table --unpublish --allow-rules",
-    "Its credentials and owner": "--secret --owner --until",
+    "Its credentials and owner": "--secret --out --owner --until",
     "Its webhook": "--webhook --webhook-header --webhook-private",
     "Limits": "--open --uses --proposals --upload-mib",
 }
@@ -109,12 +113,16 @@ def add(
     as_json: JsonOption = False,
     upload_mib: UploadMib = None,
     unpublish: Annotated[bool, typer.Option("--unpublish", help="Let it propose to take posts down.")] = False,
+    out: Annotated[
+        Path | None,
+        typer.Option("--out", metavar="FILE", help="Save the credentials in this new file, which only you can read."),
+    ] = None,
 ) -> None:
-    """Add a bot, and print its key or its client secret.
+    """Add a bot, and save or print its key or its client secret.
 
-    A bot is a program, such as a pipeline, that signs in by itself and proposes changes. Its credentials are shown
-    only once, and nothing else goes to stdout, so you can redirect them to a file. They are a private key or, with
-    --secret, the lines of an environment file.
+    A bot is a program, such as a pipeline, that signs in by itself and proposes changes. You get its credentials only
+    once. They are a private key or, with --secret, the lines of an environment file. Without --out, they go to stdout,
+    and nothing else does.
     """
     from server.jobs.presence import has_unloaded_systems
     from server.operations.people.bot_quotas import BotQuotas
@@ -144,9 +152,10 @@ def add(
             quotas=BotQuotas(open=open_max, uses=uses, proposals=proposals, upload_mib=upload_mib),
         )
         await check_table_option(at, change.bot.limits.writes)
-        result = await _sign_and_apply(who, change)
         needs_restart = await has_unloaded_systems(at)
-        _show_credentials(at, change, result, Output(as_json), needs_restart=needs_restart)
+        with _reserved_file(out) as file:
+            result = await _sign_and_apply(who, change)
+        _show_credentials(at, change, result, Output(as_json), needs_restart=needs_restart, file=file)
         if change.endpoint_keys or not as_json:
             Output(as_json=False).note(with_home(await _next_step(at, change, needs_restart=needs_restart), home))
 
@@ -293,30 +302,80 @@ def _document(at: Installation, found: Bot) -> dict[str, Any]:
     }
 
 
+@contextmanager
+def _reserved_file(out: Path | None) -> Iterator[Path | None]:
+    """Create the empty file first, so that no bot is added whose credentials have nowhere to go."""
+    from server.cli.output_file import create_output_file
+
+    if out is None:
+        yield None
+        return
+    file = out.expanduser().absolute()
+    create_output_file(file, b"")
+    try:
+        yield file
+    except BaseException:
+        file.unlink(missing_ok=True)
+        raise
+
+
+def _save_credentials(file: Path, credentials: str) -> bool:
+    """Return False if that failed, as on a full disk. They must then be printed, because Remit keeps no copy."""
+    from capabilities.errors import KeyFileError
+    from capabilities.keyfile import PRIVATE_MODE, replace_file
+
+    try:
+        replace_file(file, credentials.encode(), mode=PRIVATE_MODE)
+    except KeyFileError:
+        Output(as_json=False).note(f"The bot was added, but {file} could not be written. Its credentials follow.")
+        return False
+    return True
+
+
 def _show_credentials(
-    at: Installation, change: BotChange, result: BotResult, output: Output, *, needs_restart: bool = False
+    at: Installation,
+    change: BotChange,
+    result: BotResult,
+    output: Output,
+    *,
+    needs_restart: bool = False,
+    file: Path | None = None,
 ) -> None:
-    from capabilities.client_keys import KEY_VARIABLE
+    """Save them in the file, or print them. Exits with an error if they were printed although a file was named."""
     from server.configuration.loader import load_settings_as_written
-    from server.operations.people.bot_quotas import describe_quotas
     from server.operations.people.bot_sign_in import as_variables, sign_in_urls
+
+    settings = load_settings_as_written(at.config.home)
+    urls = sign_in_urls(settings)
+    for_receiver = change.webhook.shown if change.webhook else {}
+    if change.client_secret:
+        values = urls | {"client_id": change.bot.name, "client_secret": change.client_secret} | for_receiver
+        credentials, besides = as_variables(values) + "\n", {}
+    else:
+        values = urls | {"private_key": result.private_key} | for_receiver
+        credentials, besides = result.private_key, for_receiver
+    is_saved = file is not None and _save_credentials(file, credentials)
+    notes = [*change.notes, *([_RESTART_NOTE] if needs_restart else [])]
+    if output.as_json:
+        shown = urls | besides | {"file": str(file)} if is_saved else values
+        output.show(_document(at, change.bot) | shown | {"notes": notes})
+    else:
+        _describe_new_access(at, settings, change, notes, needs_restart=needs_restart)
+        output.note(f"Its credentials are in {file}." if is_saved else _saving_advice(change))
+        print("" if is_saved else credentials, end="", flush=True)
+        for line in (*_sign_in_advice(change, urls["url"]), *as_variables(besides).splitlines()):
+            output.note(line)
+    if file is not None and not is_saved:
+        raise typer.Exit(ExitCode.FAILED)
+
+
+def _describe_new_access(
+    at: Installation, settings: Settings, change: BotChange, notes: list[str], *, needs_restart: bool
+) -> None:
+    from server.operations.people.bot_quotas import describe_quotas
     from server.operations.people.bots import describe_bot
 
-    found = change.bot
-    settings = load_settings_as_written(at.config.home)
-    values = sign_in_urls(settings)
-    if change.client_secret:
-        values |= {"client_id": found.name, "client_secret": change.client_secret}
-    else:
-        values["private_key"] = result.private_key
-    for_receiver = change.webhook.shown if change.webhook else {}
-    values |= for_receiver
-    notes = list(change.notes)
-    if needs_restart:
-        notes.append(_RESTART_NOTE)
-    if output.as_json:
-        output.show(_document(at, found) | values | {"notes": notes})
-        return
+    found, output = change.bot, Output(as_json=False)
     when = " after a restart" if needs_restart else ""
     output.note(f"{found.name} belongs to {found.owner}, and can use {describe_bot(at, found)}{when}.")
     output.note(describe_quotas(settings, found.client, found.decision.uses_max))
@@ -325,16 +384,23 @@ def _show_credentials(
     if change.webhook:
         test = advice_with_home(f"To check, run `remit webhook test {found.name}`.")
         output.note(f"Its outcomes go to {change.webhook.host}. {test}")
+
+
+def _saving_advice(change: BotChange) -> str:
+    from capabilities.client_keys import KEY_VARIABLE
+
     if change.client_secret:
-        output.note("It signs in with OAuth client credentials. Save these settings, which are not shown again.")
-        print(as_variables(values), flush=True)
-        return
-    output.note(f"Save this key as the CI secret {KEY_VARIABLE}. It is not shown again.")
-    print(result.private_key, end="", flush=True)
-    output.note(f"The job's MCP client starts: remit connect {values['url']} --bot {found.name}")
-    output.note(f"An MCP SDK uses client credentials with private_key_jwt, ES256 and the ID client:{found.name}.")
-    for line in as_variables(for_receiver).splitlines():
-        output.note(line)
+        return "It signs in with OAuth client credentials. Save these settings, which are not shown again."
+    return f"Save this key as the CI secret {KEY_VARIABLE}. It is not shown again."
+
+
+def _sign_in_advice(change: BotChange, url: str) -> list[str]:
+    if change.client_secret:
+        return []
+    return [
+        f"The job's MCP client starts: remit connect {url} --bot {change.bot.name}",
+        f"An MCP SDK uses client credentials with private_key_jwt, ES256 and the ID client:{change.bot.name}.",
+    ]
 
 
 async def _next_step(at: Installation, change: BotChange, *, needs_restart: bool) -> str:

@@ -112,7 +112,7 @@ def test_a_public_archive_needs_a_confirmation_once(desk, account, tmp_path, is_
 
 def test_repeating_the_printed_step_keeps_the_bots_credentials(desk, account, tmp_path):
     printed = desk.remit("init", *account, as_json=False).stdout
-    (step,) = re.findall(r"^  \(umask 077; remit bot add .*", printed, re.MULTILINE)
+    (step,) = re.findall(r"^  remit bot add .*", printed, re.MULTILINE)
     variables = {"PATH": str(Path(sys.executable).parent), "HOME": str(tmp_path)}
     runs = [subprocess.run(["/bin/sh", "-c", step], env=variables, capture_output=True, text=True) for _ in range(2)]
     assert runs[0].returncode == 0, runs[0].stderr
@@ -120,16 +120,16 @@ def test_repeating_the_printed_step_keeps_the_bots_credentials(desk, account, tm
     assert "REMIT_CLIENT_SECRET=" in (tmp_path / "nightly.env").read_text()
 
 
-def test_setup_leads_to_a_bot_until_the_home_has_an_agent(desk, account):
+def test_setup_leads_to_a_bot_until_the_home_has_an_agent(desk, account, tmp_path):
     first = desk.remit("init", *account, as_json=False).stdout
     again = desk.remit("init", *account[:2], as_json=False).stdout
-    (step,) = re.findall(r"^  \(umask 077; remit bot add .*", first, re.MULTILINE)
+    (step,) = re.findall(r"^  remit bot add .*", first, re.MULTILINE)
     assert f"{step}\n  remit up --home " in again
     assert first.index("remit bot add") < first.index("--for claude-code")
 
-    words = shlex.split(step.partition("; remit ")[2].partition(" --home ")[0])
+    words = shlex.split(step.replace("~", str(tmp_path)).partition(" --home ")[0])[1:]
     added = desk.remit(*words, as_json=False)
-    assert "REMIT_CLIENT_SECRET=" in added.stdout
+    assert "REMIT_CLIENT_SECRET=" in (tmp_path / "nightly.env").read_text()
     assert added.stderr.splitlines()[-1].startswith("Next, run `remit up --home ")
 
     changed = desk.remit("init", *account[:2], "--image-host", "a.example", as_json=False).stdout

@@ -2,15 +2,19 @@
 
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
+from capabilities.errors import KeyFileCode, KeyFileError
+from capabilities.keyfile import replace_file
 from execution.store.fleet import workers
 from execution.store.fleet.workers import Heartbeat
 from server.app import open_installation
 from server.cli.run.shared_server.messages import next_steps
 from server.configuration.client_secrets import is_current_secret
 from server.configuration.loader import load_config
+from server.exits import CommandFailed
 from server.jobs.alerts.bot_reminders import bot_alerts
 from server.jobs.presence import configuration_digests
 from server.operations.people.bots import describe_bot, require_bot
@@ -66,6 +70,57 @@ async def test_the_owner_sees_the_reminder_and_removing_them_ends_the_bot(team, 
     assert ("For the next step, ask" in pages[0], "remit bot renew" in pages[0]) == (True, False)
     assert (await team.run("people", "remove", "dan")).document["ended"]["agents"] == ["dan.bot.sync"]
     assert (await team.run("bot", "ls")).document["bots"][0]["status"] == "has ended"
+
+
+async def test_out_saves_the_credentials_privately_and_prints_none(team, tmp_path):
+    variables, key = tmp_path / "sync.env", tmp_path / "job.key"
+    hook = ("--webhook", "https://example.org/hook")
+    added = await team.desk.asks(
+        "bot", "add", "sync", "--owner", "dan", "--secret", *hook, "--out", str(variables), *SCOPE
+    )
+    saved = dict(line.split("=", 1) for line in variables.read_text().splitlines())
+    assert is_current_secret(load_config(team.desk.home).settings.client["sync"], saved["REMIT_CLIENT_SECRET"], 0)
+    assert added.document["file"] == str(variables)
+    assert all(
+        saved[name] not in added.stdout + added.stderr for name in ("REMIT_CLIENT_SECRET", "REMIT_WEBHOOK_SECRET")
+    )
+
+    added = await team.desk.asks("bot", "add", "job", "--owner", "dan", *hook, "--out", str(key), *SCOPE, as_json=False)
+    assert key.read_text().startswith("-----BEGIN PRIVATE KEY-----")
+    assert (added.code, added.stdout, "REMIT_WEBHOOK_SECRET=" in added.stderr) == (0, "", True)
+    assert [file.stat().st_mode & 0o777 for file in (variables, key)] == [0o600, 0o600]
+
+
+async def test_no_bot_is_added_if_its_file_cannot_be_created(team, tmp_path):
+    (taken := tmp_path / "taken.env").write_text("mine")
+    (link := tmp_path / "link.env").symlink_to(tmp_path / "elsewhere")
+    for error, file in (("file_exists", taken), ("file_exists", link), ("folder_unusable", tmp_path / "no/bot.env")):
+        assert (await team.desk.asks("bot", "add", "sync", "--owner", "dan", "--out", str(file), *SCOPE)).error == error
+    assert (await team.run("bot", "ls")).document["bots"] == []
+    assert taken.read_text() == "mine"
+
+
+async def test_a_failed_addition_leaves_no_file(team, tmp_path, monkeypatch):
+    monkeypatch.setattr(
+        "server.operations.people.bots.apply_bot_change", AsyncMock(side_effect=CommandFailed("usage", "No."))
+    )
+    file = tmp_path / "sync.env"
+    assert (await team.desk.asks("bot", "add", "sync", "--owner", "dan", "--out", str(file), *SCOPE)).error == "usage"
+    assert not file.exists()
+
+
+async def test_credentials_that_do_not_fit_on_the_disk_are_printed(team, tmp_path, monkeypatch):
+    file = tmp_path / "sync.env"
+
+    def replace_unless_full(path, content, *, mode):
+        if path == file:
+            raise KeyFileError(KeyFileCode.UNREADABLE, str(path))
+        replace_file(path, content, mode=mode)
+
+    monkeypatch.setattr("capabilities.keyfile.replace_file", replace_unless_full)
+    words = ("bot", "add", "sync", "--owner", "dan", "--secret", "--out", str(file), *SCOPE)
+    added = await team.desk.asks(*words, as_json=False)
+    assert (added.code, "REMIT_CLIENT_SECRET=" in added.stdout) == (1, True)
 
 
 async def test_a_bot_that_cannot_be_added_changes_nothing(team):
