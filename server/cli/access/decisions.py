@@ -82,7 +82,9 @@ def open_decision_command(
     intent: IntentOption = None,
     site: SiteOption = None,
     article: ArticleOption = None,
-    budget: Annotated[int, typer.Option("--tokens", min=1, help="Maximum number of tokens to issue.")] = 100,
+    budget: Annotated[
+        int, typer.Option("--tokens", min=1, help="Maximum number of tokens. `remit up` issues over 100 a day.")
+    ] = 100,
     uses: Annotated[int, typer.Option("--uses", min=1, help="Maximum proposals across all tokens.")] = 100,
     days: Annotated[float, typer.Option("--days", min=0.001, max=365, help="Days until the access ends.")] = 7,
     evidence: Annotated[

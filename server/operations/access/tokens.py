@@ -393,7 +393,10 @@ def write_token(path: Path, raw: str) -> None:
 
 
 def connector_secret_file(folder: Path) -> Path:
-    """Return the file of the connectors' HMAC secret in the issuer key's folder, creating it on first use."""
+    """Return the file of the connectors' HMAC secret in the issuer key's folder, creating it on first use.
+
+    If it is lost, every hosted client must connect again.
+    """
     path = folder / "connectors.secret"
     with suppress(KeyFileError):  # it exists, or reading it reports the problem
         create_private_file(path, f"{new_secret()}{new_secret()}\n".encode())

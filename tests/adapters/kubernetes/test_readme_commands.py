@@ -48,7 +48,7 @@ async def test_every_way_in_gives_the_client_its_tools(cluster, postgres, mysql_
     assert re.findall(r"`remit demo (\w+)`", text("README.md")) == ["database"]
     assert "database" in get_args(get_type_hints(demo)["name"])
     connecting, starting, *_ = printed("daily-articles.md")
-    assert publishing == [connecting, starting]
+    assert publishing == [connecting, [line.partition(" --webhook")[0] for line in starting]]
     assert plain_up == starting[-1]
     guide = "\n".join(block for _, block in blocks("docs/guides/bad-night.md"))
     assert all(line.replace("nightly", "night") in guide for line in undoing)

@@ -65,7 +65,7 @@ def test_a_bot_publishes_its_articles_and_refreshes_one(terminal, wordpress):
     assert (home.path / "wordpress/remit.zip").exists()
 
     with with_plugins(wordpress, seo="yoast"):
-        terminal.run(add_bot.replace("9000/remit", f"{port}/remit"))
+        terminal.run(add_bot.replace("9000/remit", f"{port}/remit") + " --unpublish")
         running = terminal.start(up, LOGIN_LINK)
         receiver = terminal.start(f"{load}; PORT={port} {receive}", "")
         wait_until(lambda: is_listening(port), timeout_s=120)

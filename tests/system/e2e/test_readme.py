@@ -1,4 +1,4 @@
-"""Runs every `console` block of the manual, beginning with Getting started, in an empty folder."""
+"""Runs every `console` block of the manual, in a sandbox with one approved article."""
 
 import contextlib
 import os
@@ -20,12 +20,22 @@ from tests.system.e2e.http_world import as_configured
 from tests.system.e2e.transcripts import TRANSCRIPTS
 from tests.system.e2e.world import COMMAND_MAX_S, Home, environment
 
+PREPARATION = (
+    "remit init",
+    "remit up --for claude-code",
+    "remit approve COMMAND --show",
+    "remit approve COMMAND --hash HASH --operator-key remit-home/operators/NAME.pem",
+    "remit status COMMAND",
+    "remit why COMMAND",
+    "remit journal COMMAND",
+    "remit verify",
+)
+
 
 def commands() -> list[str]:
     pages = [page for page in documents() if page not in TRANSCRIPTS]  # test_transcripts.py runs those
-    pages = sorted(pages, key=lambda name: name != "docs/tutorials/getting-started.md")
     shown = [block for document in pages for language, block in blocks(document) if language == "console"]
-    return [line.split("#")[0].strip() for block in shown for line in block.splitlines()]
+    return [*PREPARATION, *(line.split("#")[0].strip() for block in shown for line in block.splitlines())]
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-"""The README's transcript and the database tutorial print what they show, and have the effects that they describe."""
+"""The transcripts of the README and the tutorials print what they show, and have the effects that they describe."""
 
 import json
 import sqlite3
@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from tests.support.desk import Desk
-from tests.system.e2e.transcripts import DATABASE_TUTORIAL, README, Replay, steps
+from tests.system.e2e.transcripts import DATABASE_TUTORIAL, GETTING_STARTED, README, Replay, steps
 from tests.system.e2e.world import Home
 
 
@@ -41,6 +41,15 @@ def test_the_readme_transcript_publishes_only_the_article_of_its_token(terminal)
     assert Desk(home.path).remit(*listing).code == 1
     stopped = Desk(home.path).remit("call", "query_command_status", "--token-file", str(terminal.folder / "ann.token"))
     assert (stopped.code, stopped.document["code"]) == (1, "gateway_unreachable")
+
+
+def test_getting_started_publishes_an_article_in_the_sandbox(terminal):
+    replay = Replay(terminal)
+    for command, shown in steps(GETTING_STARTED):
+        replay.run(command, shown)
+    site = tomllib.loads((terminal.folder / "remit-home/remit.toml").read_text())["site"]["blog"]["url"]
+    assert "Welcome!" in httpx.get(f"{site}/first/", trust_env=False).text
+    replay.server.stop()
 
 
 def test_the_database_tutorial_changes_one_row_once_and_restores_it(terminal):

@@ -25,9 +25,10 @@ PAGES = (
     "getting-started.md",
     "python-intents.md",
     "refresh-articles.md",
+    "wordpress.md",
     "wrapping.md",
 )
-"""`test_transcripts.py` follows database.md, and each of the two on articles has a test file of its name."""
+"""`test_transcripts.py` follows database.md and getting-started.md. The two on articles have their own test files."""
 WAIT_S = 120
 
 
@@ -40,8 +41,8 @@ def test_every_tutorial_is_followed_here():
     assert tuple(sorted(page.name for page in (ROOT / "docs/tutorials").glob("*.md"))) == PAGES
 
 
-async def test_getting_started_publishes_on_a_real_site_and_installs_a_service(terminal, wordpress):
-    (init,), (up,), service = printed("getting-started.md", "https://blog.example.org", wordpress.url)
+async def test_wordpress_publishes_on_a_real_site_and_installs_a_service(terminal, wordpress):
+    (init,), (up,), service = printed("wordpress.md", "https://blog.example.org", wordpress.url)
     editor, name, home = wordpress.users["editor"], fresh_name(), Home(terminal.folder / PERSONAL_HOME)
     terminal.run(init, [editor.login, editor.application_password])
     running = terminal.start(up, LOGIN_LINK)

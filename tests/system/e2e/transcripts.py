@@ -10,7 +10,8 @@ from rich.text import Text
 from tests.repo.tree import text
 from tests.system.e2e.terminal import WAIT_S, Job
 
-README, DATABASE_TUTORIAL = TRANSCRIPTS = ("README.md", "docs/tutorials/database.md")
+TRANSCRIPTS = ("README.md", "docs/tutorials/getting-started.md", "docs/tutorials/database.md")
+README, GETTING_STARTED, DATABASE_TUTORIAL = TRANSCRIPTS
 COMMAND_ID = r"cmd_\w{26}"
 
 
