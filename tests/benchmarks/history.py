@@ -7,11 +7,15 @@ A second part compares searches without matches and a worker's start after 2,000
 
 Each of those copies has its own IDs, saved values and texts in English, German or Chinese. The copies are in the index
 of texts, but not in that of changed objects. The check of checkpoints grows because it hashes every event.
+A period's summary of the larger journal is compared with the statuses of the smaller one's commands, times ten.
 """
 
 import asyncio
+import json
 import shutil
 import statistics
+import subprocess
+import sys
 import time
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
@@ -27,7 +31,7 @@ from execution.store import schema
 from execution.store.approvals import rule_totals
 from execution.store.commands import registry
 from execution.store.maintenance.diagnostics import used_bytes
-from execution.store.objects import name_index
+from execution.store.objects import name_index, routine
 from server.console.app import console_app
 from server.endpoints.monitoring.metrics import Metrics
 from server.gateway.queries.earlier_edits import earlier_edits
@@ -37,7 +41,7 @@ from server.jobs.journal.name_index import index_next_batch
 from server.operations.history.names import resolve_id
 from server.operations.rules.rules import list_rules
 from server.simulation.sandbox.running import Sandbox
-from tests.benchmarks.baselines import Unavailable
+from tests.benchmarks.baselines import Unavailable, print_ratio
 from tests.repo.tree import ROOT
 from tests.server.console.visitor import Visitor
 from tests.support.desk import furnish
@@ -51,6 +55,7 @@ ROUNDS = 7
 RATIO_MAX = 1.5
 CHANGES = (2_000, 20_000)
 CHANGES_RATIO_MAX = 2
+SUMMARY_RATIO_MAX = 0.1
 BATCH = 2_000
 AGE_MS = 3_600_000
 COPIES = sa.Table(
@@ -313,6 +318,7 @@ async def compare_changes(database, folder, server=None):
     async with AsyncExitStack() as stack:
         both = []
         checks = []
+        journals = []
         sizes = []
         for count in CHANGES:
             url = server and server.create_database(f"changes{count}")
@@ -323,11 +329,28 @@ async def compare_changes(database, folder, server=None):
             sizes.append(await journal.at.store.read(used_bytes))
             both.append(journal.searches() | {"a worker's start": journal.start_worker})
             checks.append(journal.check_checkpoints)
+            journals.append(journal)
         for name in both[0]:
             print(f"  {database:12}{name:28}{await _comparison([each[name] for each in both], ROUNDS)}")
         print(f"  {database:12}{'its background check':28}{await _comparison(checks, rounds=1)}")
+        await compare_summaries(database, *journals)
     bytes_per_change = (sizes[1] - sizes[0]) / (CHANGES[1] - CHANGES[0])
     print(f"  {database:12}each change takes {bytes_per_change / 1000:.1f} KB")
+
+
+async def compare_summaries(database, small, large):
+    """Time `remit history --since` as a process, against building every command's status in this one."""
+    words = ("history", "--since", "30d")
+    with patch.object(routine, "_is_completed_call", return_value=False):
+        statuses_s = await _ms(partial(small.desk.asks, *words)) / 1000 * large.size / small.size
+    command = [sys.executable, "-m", "remit", *words, "--home", large.desk.home]
+    for name, options in (("printed", []), ("as JSON", ["--json"])):
+        began = time.perf_counter()
+        output = await asyncio.to_thread(subprocess.check_output, [*command, *options], text=True)
+        summary_s = time.perf_counter() - began
+        assert len(json.loads(output)["changed"]) == large.size if options else f"{large.size:,} changes" in output
+        print(f"  {database:12}a summary of {large.size:,}, {name}: {summary_s:.1f} s, statuses {statuses_s:.0f} s")
+        print_ratio("the statuses", summary_s / statuses_s, at_most=SUMMARY_RATIO_MAX)
 
 
 async def _comparison(operations, rounds):

@@ -34,9 +34,14 @@ def undos_of(conn: Connection, root: Command) -> list[Command]:
     """Return the commands that were proposed to undo this one, oldest first. An article's are its later versions."""
     workflow, version = root.workflow_id, root.object_version
     if not root.saga_kind.writes_article:
-        workflow, version = workflow_id(root.tenant, root.object_kind, root.site, undo_object_id(root.command_id)), 0
+        workflow, version = undo_workflow(root), 0
     found = map(COMMAND.load, _UNDOS.rows(conn, root.tenant, workflow, version, f"%{root.command_id}%"))
     return [each for each in found if undoes(each) == root.command_id]
+
+
+def undo_workflow(root: Command) -> str:
+    """Return the workflow that all undos of a call share."""
+    return workflow_id(root.tenant, root.object_kind, root.site, undo_object_id(root.command_id))
 
 
 def undone_by(conn: Connection, root: Command) -> str | None:

@@ -21,12 +21,14 @@ _HEADINGS: Final = {
 
 async def show_period(at: Installation, query: AuditQuery, output: Output, limit: int) -> None:
     """Print every count, and the newest `limit` jobs of each list. The JSON has all jobs."""
-    jobs = await jobs_of_period(at, query)
+    jobs = await jobs_of_period(at, query, None if output.as_json else limit)
     by_section = {section: [job for job in jobs if job.section is section] for section in Section}
     since = format_timestamp(query.since_ms) if query.since_ms else None
     until = format_timestamp(query.until_ms - 1)
-    document = {"since": since, "until": until}
-    sections = {section.value: list(map(_job_json, listed)) for section, listed in by_section.items()}
+    if output.as_json:
+        sections = {section.value: list(map(_job_json, listed)) for section, listed in by_section.items()}
+        output.show({"since": since, "until": until, **sections})
+        return
 
     lines = [f"From {since or 'the beginning'} to {until}", ""]
     lines += _changes_by_agent(by_section[Section.CHANGED], limit)
@@ -41,7 +43,7 @@ async def show_period(at: Installation, query: AuditQuery, output: Output, limit
     for section, heading in _HEADINGS.items():
         lines.append(f"{heading}: {len(by_section[section]):,}")
         lines += _job_lines(by_section[section], limit)
-    output.show({**document, **sections}, *map(text_line, lines))
+    output.show(None, *map(text_line, lines))
 
 
 def _changes_by_agent(jobs: Sequence[Job], limit: int) -> Iterator[str]:

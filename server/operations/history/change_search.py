@@ -233,8 +233,11 @@ def _summarize(found: ChangedObject) -> ObjectSummary:
     return ObjectSummary(action=past_of(change), name=name, lines=tuple(shown))
 
 
-async def person_behind(at: Installation, root: Command) -> tuple[str, str]:
-    """Return the operator who asked for the command, or else whose agent it is, or else who gave the agent access."""
+async def person_behind(at: Installation, root: Command, openers: dict[str, str] | None = None) -> tuple[str, str]:
+    """Return the operator who asked for the command, or else whose agent it is, or else who gave the agent access.
+
+    `openers` remembers between calls who opened each decision.
+    """
     if requester := requester_of(root):
         return PERSON + requester, "asked for by"
     if person := person_of(root):
@@ -243,5 +246,9 @@ async def person_behind(at: Installation, root: Command) -> tuple[str, str]:
     for name, section in at.config.settings.operator.items():
         if agent in (alias.removeprefix("agent:").lower() for alias in section.aliases):
             return PERSON + name, "agent of"
-    decision = await at.store.read(partial(authority.find_decision, decision_id=root.decision_id))
-    return (decision.opened_by, "access given by") if decision and decision.opened_by else ("", "")
+    openers = {} if openers is None else openers
+    if root.decision_id not in openers:
+        decision = await at.store.read(partial(authority.find_decision, decision_id=root.decision_id))
+        openers[root.decision_id] = (decision and decision.opened_by) or ""
+    opener = openers[root.decision_id]
+    return opener, "access given by" if opener else ""

@@ -1,7 +1,10 @@
 """`remit history --since` sums up a period."""
 
+from unittest.mock import patch
+
 import pytest
 
+from execution.store.objects import routine
 from tests.adapters.database.wrapping import change, wrapped
 from tests.support.agent_work import sql_call, working
 from tests.system.integration.agent_undo.invoices import column, create_invoices, update
@@ -18,6 +21,9 @@ async def bot(desk, lite):
 async def summary(desk, *options):
     done = await desk.asks("history", *options)
     assert done.code == 0, done.stdout
+    with patch.object(routine, "_is_completed_call", return_value=False):  # every job then comes from its status
+        by_status = (await desk.asks("history", *options)).document
+    assert all(done.document[name] == by_status[name] for name in ("changed", "undone", "failed", "waiting"))
     sections = ("changed", "undone", "failed", "waiting")
     return {name: {job["command_id"] for job in done.document[name]} for name in sections}
 

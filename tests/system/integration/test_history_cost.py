@@ -334,6 +334,15 @@ async def test_a_periods_summary_loads_only_its_own_commands_and_many_at_once(st
     assert (reads[0] < 5, reads[1] < 15) == (True, True), reads
 
 
+async def test_a_printed_summary_loads_only_the_routine_successes_that_it_lists(tmp_path):
+    async with large_journal_at(tmp_path) as journal:
+        await journal.grow(300)
+        with patch.object(registry, "load_saga_if", side_effect=registry.load_saga_if) as load:
+            printed = (await journal.desk.asks("history", "--since", "7d", "--limit", "5", as_json=False)).stdout
+    assert all(part in printed for part in ("writer: 300 changes", '"Add a note"', "and 295 more"))
+    assert load.call_count == 5
+
+
 async def test_expiry_reads_the_journal_once_however_many_batches_it_takes(steps, tmp_path, monkeypatch):
     work = []
     for batch in (1_000, 10):
