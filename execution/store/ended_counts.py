@@ -47,10 +47,11 @@ def not_counting_inserts(conn: Connection) -> Iterator[None]:
     """Suspend counting while a journal is copied into PostgreSQL. An error must roll the transaction back.
 
     The counts are copied too, and updating one row once for each command of a transaction would take quadratic time.
+    The same goes for the rows of `open_objects`, which would be there twice.
     """
-    conn.exec_driver_sql("ALTER TABLE commands DISABLE TRIGGER count_new_command")
+    conn.exec_driver_sql("ALTER TABLE commands DISABLE TRIGGER count_new_command, DISABLE TRIGGER index_new_command")
     yield
-    conn.exec_driver_sql("ALTER TABLE commands ENABLE TRIGGER count_new_command")
+    conn.exec_driver_sql("ALTER TABLE commands ENABLE TRIGGER count_new_command, ENABLE TRIGGER index_new_command")
 
 
 def _add_on_sqlite(row: str, change: int) -> str:

@@ -31,7 +31,7 @@ from sqlalchemy import (
     text,
 )
 
-from execution.store import ended_counts, outcome_triggers, rule_triggers
+from execution.store import ended_counts, open_objects, outcome_triggers, rule_triggers
 from execution.store.columns import COUNTER
 from execution.store.columns import optional_integer as _ms
 from execution.store.columns import optional_text as _maybe
@@ -174,6 +174,16 @@ ENDED_COUNTS: Final = Table(
 """How many roots have ended in each state (`execution.store.ended_counts`)."""
 ENDED_COUNTS.add_is_dependent_on(COMMANDS)
 event.listen(ENDED_COUNTS, "after_create", ended_counts.create_triggers)
+
+OPEN_OBJECTS: Final = Table(
+    "open_objects",
+    METADATA,
+    Column("name", Text, primary_key=True),
+    Column("root_id", Text, primary_key=True, index=True),
+)
+"""The objects of the roots that have not ended (`execution.store.open_objects`)."""
+OPEN_OBJECTS.add_is_dependent_on(COMMANDS)
+event.listen(OPEN_OBJECTS, "after_create", open_objects.create_triggers)
 
 EVENTS: Final = Table(
     "events",

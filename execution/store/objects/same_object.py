@@ -4,16 +4,19 @@ from collections.abc import Collection, Iterable, Sequence
 from functools import cache
 from typing import Any, Final
 
-from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, literal_column, or_, select, true
+from sqlalchemy import ColumnElement, Connection, Select, bindparam, literal_column, or_, select, true
 
 from execution.core.calls.objects import is_title_hash, objects_of, stored_objects
 from execution.core.calls.readings import from_document, is_same_state
 from execution.core.command import Command
+from execution.core.plans.groups import listed_calls
 from execution.core.root_kinds import GROUP
 from execution.core.states import TERMINAL, State
 from execution.store import schema
+from execution.store.columns import text_constant
 from execution.store.commands.registry import ROOTS, C
 from execution.store.commands.saved_values import load_saved_values
+from execution.store.open_objects import NAME_CHARS_MAX
 from execution.store.sql.rows import COMMAND
 from execution.store.sql.statements import CompiledQuery
 
@@ -22,6 +25,9 @@ _NEWER_MAX: Final = 1_000
 _OLDER_MAX: Final = 100
 """How many successful commands are searched on each side. An older one may have been approved later."""
 _FILTERED_OBJECTS_MAX: Final = 8
+_NAMES_MIN: Final = 4
+"""A query takes this many names or a higher power of two, so that few queries are compiled."""
+_OPEN: Final = schema.OPEN_OBJECTS.c
 
 
 type Unfinished = Sequence[tuple[Command, set[str]]]
@@ -38,23 +44,33 @@ def unfinished_on_same_object(conn: Connection, root: Command, unfinished: Unfin
     objects = objects_of(root)
     own = [root.command_id, root.job_id]
     if unfinished is None:
-        is_filtered = root.command_type != GROUP and len(objects) <= _FILTERED_OBJECTS_MAX
-        named = sorted(objects) if is_filtered else []
-        query = _other_unfinished_roots(len(named))
-        unfinished = _with_objects(query.rows(conn, root.tenant, own[0], own[-1], *named, *named))
+        names = _indexed_names(root)
+        size = max(_NAMES_MIN, 1 << (len(names) - 1).bit_length())
+        padded = names + names[-1:] * (size - len(names))
+        unfinished = _with_objects(_other_unfinished_roots(size).rows(conn, *padded, root.tenant, own[0], own[-1]))
     same = [each for each, theirs in unfinished if each.command_id not in own and not objects.isdisjoint(theirs)]
     return sorted(same, key=lambda each: (each.created_at_ms, each.command_id))
 
 
+def _indexed_names(root: Command) -> list[str]:
+    """The index cannot hash a workflow, so a plan finds the other versions of its calls by their object IDs."""
+    calls = listed_calls(root) if root.command_type == GROUP else []
+    return sorted({each[:NAME_CHARS_MAX] for each in (*objects_of(root), *(call["object_id"] for call in calls))})
+
+
 @cache
-def _other_unfinished_roots(objects: int) -> CompiledQuery:
-    """Return the query for so many objects, or with 0 for all. Building it takes longer than the rest of a status."""
-    ids = [f"id_{number}" for number in range(objects)]
-    texts = [f"text_{number}" for number in range(objects)]
-    may_concern = _concerns(list(map(bindparam, ids)), list(map(bindparam, texts))) if objects else true()
-    is_other = and_(C.command_id != bindparam("own_"), C.command_id != bindparam("plan_"))
-    others = unfinished_roots(bindparam("tenant_")).where(is_other, may_concern).limit(_UNFINISHED_MAX)
-    return CompiledQuery(others, "tenant_", "own_", "plan_", *ids, *texts)
+def _other_unfinished_roots(names: int) -> CompiledQuery:
+    """Return the query for so many names. Building it takes longer than the rest of a status."""
+    keys = [f"name_{number}" for number in range(names)]
+    indexed = select(_OPEN.root_id).where(_OPEN.name.in_([bindparam(key) for key in keys]))
+    others = select(schema.COMMANDS).where(
+        C.command_id.in_(indexed),
+        C.tenant + text_constant("") == bindparam("tenant_"),  # the suffix keeps the database off the tenant's indexes
+        C.ending.is_(None),
+        C.command_id != bindparam("own_"),
+        C.command_id != bindparam("plan_"),
+    )
+    return CompiledQuery(others.limit(_UNFINISHED_MAX), *keys, "tenant_", "own_", "plan_")
 
 
 def unfinished_roots(tenant: str | ColumnElement[str]) -> Select[Any]:
@@ -117,11 +133,8 @@ def _may_concern(objects: Collection[str]) -> ColumnElement[bool]:
     """This only saves loading rows. The caller compares the objects exactly."""
     if len(objects) > _FILTERED_OBJECTS_MAX:
         return true()
-    return _concerns(sorted(objects), sorted(objects))
-
-
-def _concerns(ids: Sequence[Any], texts: Sequence[Any]) -> ColumnElement[bool]:
-    return or_(C.external_resource_id.in_(ids), *(C.params.contains(each) for each in texts))
+    named = sorted(objects)
+    return or_(C.external_resource_id.in_(named), *(C.params.contains(each) for each in named))
 
 
 def _changed_nothing(conn: Connection, root: Command) -> bool:
