@@ -98,6 +98,8 @@ class WorkerContext:
     """The IDs of the approval rules that were last found for each intent. They only tell what to read ahead."""
     used_places: dict[tuple[str, str], list[str]] = field(default_factory=dict)
     """By tenant and intent, the places that had commands when this worker first asked."""
+    reserved_objects: dict[tuple[str, str], str] = field(default_factory=dict)
+    """By tenant and object, the running saga that goes first in this worker (`execution.engine.turns`)."""
     hooks: Hooks[LeasedSaga, WorkerContext]
 
     def decision_context(

@@ -68,7 +68,7 @@ from execution.engine.reconciliation import recheck_steps, reconcile, verify
 from execution.engine.rulings import apply_ruling
 from execution.engine.scheduling.throttle import SystemPaused
 from execution.engine.stale_approvals import preview_again
-from execution.engine.turns import check_turn, next_poll_ms, resume_after_turn, wake_next_in_line
+from execution.engine.turns import check_turn, next_poll_ms, release_objects, resume_after_turn, wake_next_in_line
 from execution.policy.fence import command_scopes
 from execution.policy.schedules import approved_until_ms
 from execution.store.access import authority
@@ -97,13 +97,13 @@ async def run_saga(
     NeedsIsolation, and one whose lane has a backlog is queued there. Once `draining()` is true, the saga is handed over
     before its next step.
     """
-    claimed = await claim(env, root_id, alone=alone)
-    if claimed is None:
-        return None
-    leased, next_action = claimed
-    was_before_pivot = not pivot_done(leased.saga)
-    begin_run()
     try:
+        claimed = await claim(env, root_id, alone=alone)
+        if claimed is None:
+            return None
+        leased, next_action = claimed
+        was_before_pivot = not pivot_done(leased.saga)
+        begin_run()
         with reusing_reads():
             while not isinstance(next_action, Wait):
                 if draining():
@@ -116,6 +116,8 @@ async def run_saga(
                     next_action = await _dispatch_or_requeue(leased, next_action)
     except LeaseLost:
         return None
+    finally:
+        release_objects(env, root_id)
 
     # The commit that returned the wait has released the lease, so the commits below may lose to another worker's.
     _announce_change(env, leased.saga)

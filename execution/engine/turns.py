@@ -10,6 +10,9 @@ held too. Waiting instead would hold up the agent's whole line, and the calls of
 A write with a footprint also waits for any agent's running write of the same objects. If such a write must be resent,
 it waits for nothing but those that are being sent, because earlier calls may be waiting for it.
 
+Of the writes whose turn comes at once, each would be previewed again although only one can pass its fence. So the first
+in a worker reserves its objects until its run ends, and the others wait. This only saves work: the fence decides.
+
 A command of an exclusive intent waits for the lock on its target, which its first fence takes. That fence is refused if
 another command has had the lock since the turn was checked, so the checks before the write have seen all of its work.
 """
@@ -123,7 +126,26 @@ async def check_turn(env: WorkerContext, saga: SagaState) -> Turn:
     if order is WriteOrder.PARALLEL:
         return _UNORDERED
     turn = Turn(order=order, in_batches=runs_in_batches(saga), is_harmless=env.catalog.is_harmless)
-    return await env.store.hot(PrefetchingWork(partial(_read_turn, saga, turn)))
+    turn = await env.store.hot(PrefetchingWork(partial(_read_turn, saga, turn)))
+    return _reserve_objects(env, saga.root, turn)
+
+
+def _reserve_objects(env: WorkerContext, root: Command, turn: Turn) -> Turn:
+    """Reserve all of the write's objects, or make it wait for the saga that has reserved one of them."""
+    if not turn.is_now or turn.is_resend or turn.in_batches:
+        return turn
+    wanted = {(root.tenant, name): root.command_id for name in turn.objects}
+    others = {env.reserved_objects.get(key, root.command_id) for key in wanted} - {root.command_id}
+    if others:
+        return replace(turn, line=replace(turn.line, ahead=(min(others),)))
+    env.reserved_objects.update(wanted)
+    return turn
+
+
+def release_objects(env: WorkerContext, root_id: str) -> None:
+    """End the reservations that the saga has made in this run."""
+    for key in [key for key, owner in env.reserved_objects.items() if owner == root_id]:
+        del env.reserved_objects[key]
 
 
 async def was_overtaken(env: WorkerContext, root: Command, turn: Turn) -> bool:

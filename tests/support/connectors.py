@@ -5,7 +5,11 @@ import json
 
 import tomlkit
 
+from server.app import open_installation
+from server.configuration.loader import load_config
+from server.gateway.tools import IncomingToolCall
 from tests.server.setup.wrapping.conftest import WrapDesk
+from tests.support.administration import issue
 from tests.support.desk import furnish
 from tests.system.integration.plans.conftest import Planner, call
 
@@ -54,6 +58,25 @@ class ConnectorAgent(Planner):
 async def connected(desk, *token_options, watch=False):
     async with desk.serving("--uses", "200", *token_options, watch=watch) as agent:
         yield ConnectorAgent(desk, agent.send, agent.tools, agent.installation)
+
+
+@contextlib.asynccontextmanager
+async def another_agent(desk, name):
+    """Yield an agent with a gateway of its own, and no worker."""
+    token = desk.home / "tokens" / name
+    (intent,) = load_config(desk.home).settings.intent
+    options = ("--intent", intent, "--repeat", "--allow-rules", "--uses", "1000", "--out", str(token))
+    await issue(desk, "--agent", name, *options)
+    async with open_installation(load_config(desk.home, token_file=token)) as at:
+        tools = at.tools()
+
+        async def send(tool, given):
+            done = await tools.call(
+                IncomingToolCall(name=tool, arguments=given, caller=at.token_file(), envelope=given)
+            )
+            return done.result.model_dump(mode="json", exclude_none=True)
+
+        yield ConnectorAgent(desk, send, {})
 
 
 def message(status):

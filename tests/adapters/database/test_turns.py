@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 
 from capabilities.keys import load_operator_key
-from execution.engine import orchestrator
+from execution.engine import attempts, orchestrator
 from execution.engine.attempts import execute
 from execution.store.approvals import attention
 from server.app import open_installation
@@ -17,7 +17,7 @@ from server.operations.approvals import approvals
 from server.operations.approvals.selection import Selection
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.writing import arguments
-from tests.support.connectors import call, connected
+from tests.support.connectors import another_agent, call, connected
 from tests.support.database.writes import TOOL, home_for
 
 SCHEMA = """
@@ -45,7 +45,7 @@ async def shop(db, folder, *, budget=0):
         yield agent
 
 
-async def previewed_together(agent, *calls, meanwhile=lambda: None):
+async def previewed_together(agent, *calls, meanwhile=lambda: None, senders=None):
     """Let the rule approve all the calls before the first one writes. Return their statuses afterwards."""
     approved = asyncio.Queue()
     released = asyncio.Event()
@@ -56,13 +56,14 @@ async def previewed_together(agent, *calls, meanwhile=lambda: None):
         return await execute(leased, command_id)
 
     sent = []
+    senders = senders or [agent] * len(calls)
     with mock.patch.object(orchestrator, "execute", held):
-        for statements in calls:
-            sent.append(await agent.send(f"propose_{TOOL}", {"arguments": arguments(*statements), "wait_seconds": 0}))
+        for sender, statements in zip(senders, calls, strict=True):
+            sent.append(await sender.send(f"propose_{TOOL}", {"arguments": arguments(*statements), "wait_seconds": 0}))
             await asyncio.wait_for(approved.get(), 30)
     meanwhile()
     released.set()
-    return [await at_rest(agent, each) for each in sent]
+    return [await at_rest(sender, each) for sender, each in zip(senders, sent, strict=True)]
 
 
 async def approve_together(desk, statuses):
@@ -96,6 +97,16 @@ async def test_each_credit_counts_once_and_uses_the_budget_once(db, tmp_path):
         assert (await agent.undo(done[-1]))["state"] == "SUCCESS"
         assert (await agent.desk.asks("verify")).code == 0
     assert (balance(db), db.sql("SELECT * FROM entry")) == (23.5, [])
+
+
+@pytest.mark.slow
+async def test_agents_that_add_to_one_row_are_each_previewed_again_once(lite, tmp_path):
+    async with shop(lite, tmp_path, budget=5) as agent, contextlib.AsyncExitStack() as stack:
+        clerks = [await stack.enter_async_context(another_agent(agent.desk, f"clerk{n}")) for n in range(5)]
+        with mock.patch.object(attempts, "preview_after_own_change", wraps=attempts.preview_after_own_change) as renew:
+            done = await previewed_together(agent, *([credit(n)] for n in range(1, 6)), senders=clerks)
+    assert ([each["state"] for each in done], balance(lite)) == (["SUCCESS"] * 5, 15)
+    assert renew.call_count == 4
 
 
 async def test_what_would_replace_another_command_s_value_goes_to_a_person(lite, tmp_path):

@@ -9,11 +9,7 @@ from dataclasses import replace
 import pytest
 
 from execution.store.reads.reads import CONTENT_KEPT_MS
-from server.app import open_installation
-from server.configuration.loader import load_config
-from server.gateway.tools import IncomingToolCall
-from tests.support.administration import issue
-from tests.support.connectors import ConnectorAgent, message
+from tests.support.connectors import another_agent, message
 from tests.support.sampling import sampled
 from tests.support.stale_reads import files, issues, rows
 
@@ -27,21 +23,8 @@ under_one_name = pytest.mark.parametrize("shares_name", [False, True], ids=["two
 @contextlib.asynccontextmanager
 async def colleague_of(system, name):
     """Yield the same system as another agent uses it, through a gateway of its own."""
-    desk = system.agent.desk
-    token = desk.home / "tokens" / name
-    (intent,) = load_config(desk.home).settings.intent
-    options = ("--intent", intent, "--repeat", "--allow-rules", "--uses", "1000", "--out", str(token))
-    await issue(desk, "--agent", name, *options)
-    async with open_installation(load_config(desk.home, token_file=token)) as at:
-        tools = at.tools()
-
-        async def send(tool, given):
-            done = await tools.call(
-                IncomingToolCall(name=tool, arguments=given, caller=at.token_file(), envelope=given)
-            )
-            return done.result.model_dump(mode="json", exclude_none=True)
-
-        yield replace(system, agent=ConnectorAgent(desk, send, {}))
+    async with another_agent(system.agent.desk, name) as agent:
+        yield replace(system, agent=agent)
 
 
 async def count_up(system, worker, increment, shares_name):
