@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final, NamedTuple
 
-from sqlalchemy import Connection, Select, select
+from sqlalchemy import Connection, Select, bindparam, select
 
 from execution.core.calls.attachments import AttachmentKind
 from execution.core.command import Command
@@ -13,16 +13,21 @@ from execution.core.root_kinds import Kind
 from execution.core.states import State
 from execution.store import schema
 from execution.store.approvals.recent import is_recent
+from execution.store.columns import text_constant
 from execution.store.commands import registry
 from execution.store.commands.registry import C
 from execution.store.objects.undone import undone_by
+from execution.store.sql.statements import CompiledQuery
 
 FOLLOWED_COMMANDS_MAX: Final = 1_000
 _ATTACHED: Final = schema.ATTACHMENTS.c
 _DOCUMENTS: Final = (
     select(_ATTACHED.root_id, schema.ARTIFACTS.c.content)
     .join_from(schema.ATTACHMENTS, schema.ARTIFACTS, _ATTACHED.sha256 == schema.ARTIFACTS.c.sha256)
-    .where(_ATTACHED.kind == AttachmentKind.READINESS.value)
+    .where(_ATTACHED.kind == text_constant(AttachmentKind.READINESS.value))
+)
+_NEWEST: Final = CompiledQuery(
+    _DOCUMENTS.where(_ATTACHED.root_id == bindparam("root_")).order_by(_ATTACHED.seq.desc()).limit(1), "root_"
 )
 _ReadEach = Callable[[Connection, Iterable[Any], Callable[[Connection, Any], Any]], list[Any]]
 """Reads about each item of a list. The inbox passes `lockstep.read_each`, which belongs to a higher layer."""
@@ -38,8 +43,8 @@ class StuckWrite(NamedTuple):
 
 def load_observation(conn: Connection, root_id: str) -> Observation | None:
     """Return the command's newest observation, unless it has none or it was erased."""
-    newest = _DOCUMENTS.where(_ATTACHED.root_id == root_id).order_by(_ATTACHED.seq.desc()).limit(1)
-    return _observations(conn, newest).get(root_id)
+    row = _NEWEST.first(conn, root_id)
+    return Observation.of(json.loads(bytes(row[1]))) if row and row[1] else None
 
 
 def observation_at(conn: Connection, root_id: str, at_ms: int) -> Observation | None:
