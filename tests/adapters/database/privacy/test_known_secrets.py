@@ -1,6 +1,7 @@
 """A secret is masked by its value wherever a read or a page would have it, and never reaches the home."""
 
 import json
+import re
 from dataclasses import replace
 from unittest.mock import patch
 
@@ -50,6 +51,28 @@ def test_a_known_secret_is_found_under_any_quoting_but_not_as_a_word_of_a_senten
         assert known.spans(text), text
     for text in ("the admin left", "administrator", "admin@example.com", "k3y"):
         assert not known.spans(text), text
+
+
+@pytest.mark.parametrize("secret", ["İstanbul-1453", "1-ΟΔΟΣ-ΟΔΟΣ"])
+def test_a_secret_is_found_whatever_the_lower_case_of_its_letters(secret):
+    known = KnownSecrets()
+    known.add([secret])
+    assert known.spans(f'İ "{secret}x') == [(3, 3 + len(secret))]
+
+
+@pytest.mark.parametrize("form", ["pw{:04}", "{:04}-hunter2-pass"])
+def test_ten_times_the_secrets_add_no_work_for_one_value(form):
+    secret = form.format(7)
+    text = json.dumps({"password": secret})
+    counts = []
+    for size in (200, 2000):
+        known = KnownSecrets()
+        known.add(map(form.format, range(size)))
+        with patch.object(re, "compile") as compiled:
+            assert [text[start:end] for start, end in known.spans(text)] == [secret]
+        assert compiled.call_count == 0
+        counts.append(len(list(known._candidates(text))))
+    assert counts[0] == counts[1] < 50
 
 
 @on_all_databases
