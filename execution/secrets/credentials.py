@@ -1,8 +1,7 @@
 """Finds and masks the secrets inside a text, without knowing them."""
 
 import hashlib
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cache
@@ -15,11 +14,27 @@ from execution.secrets.key_files import Span, credential_spans
 
 NEW_VALUE_MASK: Final = f"{CREDENTIAL_MASK} (new value)"
 
-_LONG_TEXT_CHARS: Final = 32_768
-_REMEMBERED_SPANS_MAX: Final = 10_000
-_recent_scans: Final[deque[tuple[bytes, tuple[str | int, ...], tuple[Span, ...]]]] = deque(maxlen=16)
-"""The digest, name, path and spans of the latest long texts. The texts are not kept, because they may hold secrets."""
+_REMEMBERED_CHARS_MIN: Final = 32
+_REMEMBERED_SPANS_MAX: Final = 20_000
 _ignores_nesting: Final = ContextVar("ignores_nesting", default=False)
+
+
+class _RecentScans:
+    """The spans of the latest texts by their digest, name and path. No text is kept, as it may hold secrets."""
+
+    def __init__(self) -> None:
+        self.spans: dict[Hashable, tuple[Span, ...]] = {}
+        self._size = 0
+
+    def add(self, key: Hashable, spans: tuple[Span, ...]) -> None:
+        if self._size > _REMEMBERED_SPANS_MAX:
+            self.spans.clear()
+            self._size = 0
+        self.spans[key] = spans
+        self._size += 1 + len(spans)
+
+
+_recent_scans: Final = _RecentScans()
 
 
 def find_secrets(text: str, *, name: str = "", path: Sequence[str | int] = ()) -> list[tuple[int, int]]:
@@ -46,19 +61,16 @@ def without_nesting() -> Iterator[None]:
 
 
 def _scan(text: str, name: str, path: Sequence[str | int] = ()) -> Iterable[Span]:
-    """Scan a long text only once, although its preview, its write and its undo each ask several times."""
+    """Scan a text only once, although a read, a preview, a write and an undo each ask several times."""
     if _ignores_nesting.get():
         return _scanner()(text, name, None)
-    if len(text) < _LONG_TEXT_CHARS:
+    if len(text) < _REMEMBERED_CHARS_MIN:
         return _scanner()(text, name, path)
-    digest = hashlib.sha256(text.encode(errors="surrogatepass")).digest()
-    place = (name, *path)
-    for known_digest, known_place, spans in _recent_scans.copy():  # another thread may append
-        if known_digest == digest and known_place == place:
-            return spans
-    spans = tuple(_scanner()(text, name, path))
-    if len(spans) <= _REMEMBERED_SPANS_MAX:
-        _recent_scans.append((digest, place, spans))
+    key = (hashlib.sha256(text.encode(errors="surrogatepass")).digest(), name, *path)
+    spans = _recent_scans.spans.get(key)
+    if spans is None:
+        spans = tuple(_scanner()(text, name, path))
+        _recent_scans.add(key, spans)
     return spans
 
 

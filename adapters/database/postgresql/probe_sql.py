@@ -16,6 +16,10 @@ class PostgresqlProbeSql(ProbeSql):
         """Return the text of a row value."""
         return f"CAST(ROW({', '.join(columns)}) AS text)"
 
+    def matches_any(self, text: str, patterns: Sequence[str]) -> str:
+        """PostgreSQL builds an automaton for each row, which takes longer for one pattern than for its parts."""
+        return f"{text} ~ ANY (ARRAY[{', '.join(map(self.literal, patterns))}])"
+
     def member(self, column: str, type_name: str, keys: Sequence[str]) -> str:
         """Return the whole value of a text column, because its cast to JSON may fail."""
         path = ", ".join(map(self.literal, keys))

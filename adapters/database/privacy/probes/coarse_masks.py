@@ -26,12 +26,16 @@ _KEYWORD: Final = "|".join(
     for start, words in groupby(sorted(SECRET_KEYWORD.pattern.split("|")), lambda word: word[0].strip("["))
 )
 """MySQL tries each alternative at each position, so they are grouped by their first letter."""
-HINT: Final = (
-    rf"(?:{_KEYWORD})[a-z0-9_.-]{{0,20}}(?:$|[\\\"' ]*(?:=>|[:=,;])[\s\"]*(?:[^\s\">\[]|\[[^r]))"
-    r"|[a-z0-9]{16}|://[^/:@\s]*:[^\[@\s][^@\s]*@|@(?:tcp|unix)\("
+HINTS: Final = (
+    rf"(?:{_KEYWORD})[a-z0-9_.-]{{0,20}}(?:$|[\\\"' ]*(?:=>|[:=,;])[\s\"]*(?:[^\s\">\[]|\[[^r]))",
+    r"[a-z0-9]{16}",
+    r"://[^/:@\s]*:[^\[@\s][^@\s]*@|@(?:tcp|unix)\(",
 )
-"""Matches, in lower case, a secret's name before a value that is not masked, a long word, and a login in a URL."""
-_HINT: Final = re.compile(HINT)
+"""They match, in lower case, a secret's name before a value that is not masked, a long word, and a login in a URL."""
+_HINT: Final = re.compile("|".join(HINTS))
+_INITIALS: Final = "".join(word[0] for word in re.findall("[a-z]+", _NAME))
+_PARTS: Final = [re.compile(pattern.replace(_NAME, f"(?=[{_INITIALS}]){_NAME}")) for pattern in PARTS]
+"""When it ignores case, Python tries each name at each position. The lookahead would slow down PostgreSQL."""
 
 
 def has_hint(text: str) -> bool:
@@ -46,6 +50,6 @@ def is_secret_setting(name: str, text: str) -> bool:
 
 def without_secret_parts(text: str) -> str:
     """Return a value with masks in place of the parts that the patterns find."""
-    for pattern in PARTS:
-        text = re.sub(pattern, rf"\1{CREDENTIAL_MASK}", text)
+    for pattern in _PARTS:
+        text = pattern.sub(rf"\1{CREDENTIAL_MASK}", text)
     return text

@@ -56,11 +56,14 @@ class ProbeRows:
         probe = self._probe
         sql = self._sql
         members = self._members()
-        source = self._source(limit, members)
+        source = self._source(limit)
         counted = self._rounds.rows(f"SELECT count(*) FROM ({self._rows('1', limit + 1)}) AS head")
         hints = [sql.has_hint("c1")] if probe.name_column else []
-        searched = [f"m{index}" for index in range(len(members))] or ["c2"]
-        is_read = self._add(source, *map(sql.has_hint, searched), *hints)
+        if members:  # only the documents that pass are converted to text
+            tests = (sql.has_hint(f"m{index}") for index in range(len(members)))
+            is_read = self._add(self._source(limit, members), *tests, *hints, text=self._text("c2"))
+        else:
+            is_read = self._add(source, sql.has_hint("c2"), *hints)
         if not is_read and (probe.is_suspect or any(use.path for use in probe.uses) or _has_documents(probe.rows)):
             # The rows with common forms of secrets must not crowd out those with other forms, nor the reverse.
             settings = [sql.is_secret_setting("c1", "c2")] if probe.name_column else []
@@ -69,9 +72,9 @@ class ProbeRows:
             is_read = has_common and has_others
         return is_read and counted is not None and int(counted[0][0]) <= limit
 
-    def _add(self, source: str, *tests: str) -> bool:
+    def _add(self, source: str, *tests: str, text: str = "c2") -> bool:
         """Add the rows that pass one of the tests, if there are any tests. Return False if there are too many."""
-        query = self._query(source, " OR ".join(tests))
+        query = self._query(source, " OR ".join(tests), text)
         rows = self._rounds.rows(query) or []
         self._probe.has_failed |= self._rounds.has_failed(query)
         is_all = len(rows) <= self._rows_max and not (rows and float(rows[-1][-1]) > _CHARS_MAX)
@@ -89,24 +92,30 @@ class ProbeRows:
         return [self._sql.member(column, type_name, path) for path in sorted({use.path for use in uses})]
 
     def _source(self, limit: int, members: Sequence[str] = ()) -> str:
-        """Return the query for the first reachable rows, each with its identity, its setting's name and its text."""
+        """Return the query for the first reachable rows, each with its identity, its setting's name and its text.
+
+        With `members`, a row has the value itself in place of its text, and then the texts of those.
+        """
         probe = self._probe
         types = probe.table.types
-        text = self._sql.text(quoted(probe.column), types[probe.column])
+        value = quoted(probe.column) if members else self._text(quoted(probe.column))
         name = self._sql.text(quoted(probe.name_column), types[probe.name_column]) if probe.name_column else "''"
-        items = [f"{probe.identity or "''"} AS c0", f"{name} AS c1", f"substr({text}, 1, {_CHARS_MAX + 1}) AS c2"]
+        items = [f"{probe.identity or "''"} AS c0", f"{name} AS c1", f"{value} AS c2"]
         items += (f"{member} AS m{index}" for index, member in enumerate(members))
         return self._rows(", ".join(items), limit)
+
+    def _text(self, value: str) -> str:
+        return f"substr({self._sql.text(value, self._probe.table.types[self._probe.column])}, 1, {_CHARS_MAX + 1})"
 
     def _rows(self, items: str, limit: int) -> str:
         probe = self._probe
         where = f" WHERE {probe.condition}" if probe.condition else ""
         return f"SELECT {items} FROM {quoted(*probe.table.name)}{where} LIMIT {limit}"
 
-    def _query(self, source: str, test: str = "") -> str:
+    def _query(self, source: str, test: str = "", text: str = "c2") -> str:
         """Return the query for a bounded part of the rows. Each ends with the number of characters so far."""
         limit = self._rows_max + 1
-        head = f"SELECT * FROM ({source}) AS scanned WHERE {test} LIMIT {limit}" if test else source
+        head = f"SELECT c0, c1, {text} AS c2 FROM ({source}) AS scanned WHERE {test} LIMIT {limit}" if test else source
         size = "coalesce(length(c2), 0)"
         sized = f"SELECT c0, c1, c2, sum({size}) OVER (ROWS UNBOUNDED PRECEDING) AS total FROM ({head}) AS head"
         return f"SELECT * FROM ({sized}) AS sized WHERE total - {size} <= {_CHARS_MAX} ORDER BY total LIMIT {limit}"

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from adapters.database.parts import Part
-from adapters.database.privacy.probes.coarse_masks import HINT, PARTS, SETTING_NAME, SWITCH
+from adapters.database.privacy.probes.coarse_masks import HINTS, PARTS, SETTING_NAME, SWITCH
 from adapters.database.settings import literal
 from remit import CREDENTIAL_MASK
 
@@ -63,7 +63,11 @@ class ProbeSql(Part):
 
     def has_hint(self, text: str) -> str:
         """Return the test of `coarse_masks.has_hint`."""
-        return self.matches.format(f"lower({text})", self.literal(self.with_case + HINT))
+        return self.matches_any(f"lower({text})", HINTS)
+
+    def matches_any(self, text: str, patterns: Sequence[str]) -> str:
+        """Return a test that computes the text once, and for which the case of letters matters."""
+        return self.matches.format(text, self.literal(self.with_case + "|".join(patterns)))
 
     def has_secret_parts(self, text: str) -> str:
         """Return a test of whether `without_secret_parts` changes a text."""

@@ -1,14 +1,16 @@
 """A statement cannot cut a masked secret, encode it, or test a guess at a part of it."""
 
 import json
+from unittest.mock import Mock
 
 import pytest
 
 from adapters.database.privacy.probes import rows as probe_rows
+from execution.secrets import credentials
 from remit import CREDENTIAL_MASK as MASK
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.wrapping import change, wrapped
-from tests.adapters.database.writing import Writer, hiding
+from tests.adapters.database.writing import Writer, hiding, numbers
 from tests.support.connectors import connected
 from tests.support.database.reads import client_of, member, query, refusal
 
@@ -84,6 +86,26 @@ async def test_rows_beyond_those_that_are_read_first_are_masked_too(db, monkeypa
         assert (await query(writer.client, sql))["rows"] == rows, sql
     error = await writer.refused(writer.propose("DELETE FROM options WHERE option_value LIKE 'HU%'"))
     assert error.code == "masked_value"
+
+
+@on_all_databases
+async def test_a_scan_of_one_member_finds_a_secret_beyond_the_rows_that_are_read_first(db, monkeypatch):
+    monkeypatch.setattr(probe_rows, "ROWS_MAX", 1)
+    db.sql(f"{SITE} INSERT INTO provider VALUES (3, 'Late', '{json.dumps({'mode': f'use {TOKEN}'})}', '')")
+    sql = f"SELECT substr({member(db, 'mode')}, 1, 16) FROM provider ORDER BY id"
+    assert (await query(db.connect(**MASKING), sql))["rows"] == [["test"], ["live"], [f"use {MASK[:12]}"]]
+
+
+async def test_the_first_read_of_a_member_scans_each_document_once(lite, monkeypatch):
+    config = "json_object('mode', 'live', 'password', hex(randomblob(8)))"
+    lite.sql(f"{SITE} {numbers(100)} INSERT INTO provider SELECT i + 2, 'A', {config}, '' FROM n")
+    client = lite.connect(**MASKING)
+    await query(client, "SELECT * FROM provider WHERE id = 1")  # the table's sample
+    scan = Mock(wraps=credentials._scanner())
+    monkeypatch.setattr(credentials, "_scanner", lambda: scan)
+    monkeypatch.setattr(credentials, "_recent_scans", credentials._RecentScans())
+    assert (await query(client, f"SELECT max({member(lite, 'mode')}) FROM provider"))["rows"] == [["test"]]
+    assert sum(call.args[0].startswith('{"mode":"live"') for call in scan.call_args_list) == 100
 
 
 @on_all_databases
