@@ -34,6 +34,16 @@ async def after_writes(watch, count):
     await watch.run_command("history", table)
 
 
+async def changes_of_row(watch, rows):
+    table, _ = new_table(watch, rows)
+    for number in range(REPEATS):
+        status = await propose(watch, f"UPDATE {table} SET field_0 = 'new {number}' WHERE id > 0", rows)
+        assert (await watch.agent.approve(status))["state"] == "SUCCESS"
+    with watch.stage("read"):
+        found = await watch.agent.send("query_command_status", {"changes": f"{table} {rows}"})
+    assert len(found["untrusted"]["changes"]) == REPEATS, found
+
+
 async def waiting_edits(watch, count):
     lines = inputs.sentences(1000)
     for _ in range(count):
@@ -50,5 +60,6 @@ JOBS = {
     "recent reads, calls": (100, lambda watch, n: after_reads(watch, n, hours=0)),
     "reads of 2 hours ago, calls": (100, lambda watch, n: after_reads(watch, n, hours=2)),
     "finished writes, calls": (10, after_writes),
+    "past changes, rows": (100, changes_of_row),
     "waiting edits of 60 KB, calls": (2, waiting_edits),
 }
