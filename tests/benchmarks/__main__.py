@@ -14,6 +14,7 @@ from pathlib import Path
 from tests.benchmarks import (
     agent_undo,
     approved,
+    characters,
     command_line,
     daily,
     database,
@@ -67,6 +68,7 @@ SECTIONS = {
     "limits": beyond_limits.report,
     "wrapped": wrapped_call.report,
     "database": database.report,
+    "characters": characters.report,
     "distance": distance.report,
     "batches": database_batches.report,
     "cleanups": database_cleanups.report,

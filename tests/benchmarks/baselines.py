@@ -44,6 +44,15 @@ def peers_python():
     return python
 
 
+def npm_program(package, name):
+    """Return a program of an npm package with its version, which is installed on first use."""
+    folder = peers_folder() / package.rpartition("/")[2]
+    path = folder / "node_modules/.bin" / name
+    if not path.exists():
+        output_of("npm", "install", "--prefix", folder, "--ignore-scripts", "--no-audit", "--no-fund", package)
+    return path
+
+
 def print_ratio(baseline, ratio, *, at_least=None, at_most=None):
     verdict = ""
     if at_least is not None:

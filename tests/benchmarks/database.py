@@ -17,7 +17,7 @@ from server.configuration.loader import load_config
 from server.console.app import console_app
 from server.operations.approvals import approvals
 from tests.adapters.database.laptop import Laptop, call, reach
-from tests.benchmarks.baselines import Unavailable, output_of, peers_folder, print_ratio
+from tests.benchmarks.baselines import Unavailable, npm_program, print_ratio
 from tests.server.console.visitor import Visitor
 from tests.testbeds.postgres_cluster import private_postgres, program
 
@@ -55,11 +55,7 @@ def report(folder):
 
 
 def peer_program():
-    folder = peers_folder() / PEER.rpartition("/")[2]
-    path = folder / "node_modules/.bin/mcp-server-postgres"
-    if not path.exists():
-        output_of("npm", "install", "--prefix", folder, "--ignore-scripts", "--no-audit", "--no-fund", PEER)
-    return path
+    return npm_program(PEER, "mcp-server-postgres")
 
 
 async def medians_ms(jobs, rounds):

@@ -33,6 +33,11 @@ class Laptop:
     def operator_key(self):
         return next(self.home.glob("operators/*.pem"))
 
+    @property
+    def installed_command(self):
+        entry = json.loads((self.folder / ".cursor/mcp.json").read_text())["mcpServers"]["remit"]
+        return [entry["command"], *entry["args"]]
+
     @contextmanager
     def up(self):
         command = [sys.executable, "-m", "remit", "up", "--for", "cursor", "--install", "--json"]
@@ -46,8 +51,7 @@ class Laptop:
     @asynccontextmanager
     async def client(self, command=None):
         """Yield an MCP client of that command, or of the entry that `remit up` installed."""
-        entry = json.loads((self.folder / ".cursor/mcp.json").read_text())["mcpServers"]["remit"]
-        program, *arguments = map(str, command or [entry["command"], *entry["args"]])
+        program, *arguments = map(str, command or self.installed_command)
         server = StdioServerParameters(command=program, args=arguments, env=self.env)
         with (self.folder / "clients.log").open("a") as log:
             async with Client(stdio_client(server, errlog=log)) as client:
