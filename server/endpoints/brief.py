@@ -13,6 +13,7 @@ from mcp_types import CallToolResult, ContentBlock, Tool
 
 from execution.core.calls.tools import TOOL_ERROR
 from execution.core.states import State
+from server.endpoints.brief_rows import with_brief_rows
 from server.endpoints.content import is_text, text_block, tool_output
 
 BRIEF_HEADER: Final = "Remit-Brief"
@@ -75,7 +76,7 @@ def _status_line(document: Mapping[str, Any]) -> dict[str, Any]:
         line["why_manual"] = why
     if rejection := document.get("approval", {}).get("rejection"):
         line |= {} if rejection in line.get("say_to_user", "") else {"rejection": rejection}
-    return line
+    return with_brief_rows(line)
 
 
 def _read_line(document: Mapping[str, Any]) -> dict[str, Any]:
