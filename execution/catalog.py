@@ -355,6 +355,7 @@ class ServerTool:
     runs_each_time: the same call is a new command once the previous result was delivered.
     paths, free: the arguments that a rule for similar calls keeps inside a folder, and those that it lets differ.
     is_mcp: it calls an MCP server rather than an HTTP API.
+    is_connector: a connector declares it, so its schema is generated from a model.
     has_diff, has_undo: it declares them. A particular call may still lack either.
     """
 
@@ -369,6 +370,7 @@ class ServerTool:
     paths: tuple[str, ...] = ()
     free: tuple[str, ...] = ()
     is_mcp: bool = False
+    is_connector: bool = False
     has_diff: bool = False
     has_undo: bool = False
     switches_context: bool = False

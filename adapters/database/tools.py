@@ -21,21 +21,16 @@ ATTEMPT_S: Final = 270.0
 class SchemaQuery(BaseModel):
     """The arguments of a look at the schema."""
 
-    tables: str = Field(
-        "", max_length=2000, description="Names or parts of names, with commas between them. Omit it for all tables."
-    )
+    tables: str = Field("", max_length=2000, description="Comma-separated names or parts of names. Default: all.")
 
 
 class Query(BaseModel):
     """The arguments of a read."""
 
-    sql: str = Field(
-        min_length=1, max_length=_QUERY_CHARS_MAX, description="One SELECT, EXPLAIN or SHOW, with literal values."
-    )
+    sql: str = Field(min_length=1, max_length=_QUERY_CHARS_MAX, description="With literal values.")
     export: bool = Field(
         default=False,
-        description="Save all rows (up to 100,000) as a CSV file for the user, e.g. for a spreadsheet. "
-        "You get the row count and a download link, not the rows.",
+        description="Save up to 100,000 rows as a CSV file for the user. You get only their count and a link.",
     )
     files: FileTables = []
 
@@ -52,7 +47,7 @@ class SqlStatement(BaseModel):
 
     model_config = ConfigDict(extra="forbid")
 
-    sql: str = Field(min_length=1, max_length=SQL_CHARS_MAX, description="One INSERT, UPDATE or DELETE.")
+    sql: str = Field(min_length=1, max_length=SQL_CHARS_MAX)
     rows: int | None = Field(
         default=None,
         ge=0,
@@ -167,9 +162,9 @@ _BATCHES_ADVICE: Final = (
 SQL_CHANGE: Final = Write(
     "sql",
     summary=(
-        "Change rows with INSERT, UPDATE and DELETE statements, which run in order in one transaction. Give each the "
-        "number of rows that you expect; another number is refused. The approver sees the rows before and after. "
-        "Put all the statements of one task in one call. A later statement can find a new row with a subquery. "
+        "Run INSERT, UPDATE and DELETE statements in order, in one transaction. Send a whole task in one call. "
+        "A wrong `rows` is refused. The approver sees the rows before and after. "
+        "A later statement can find a new row with a subquery. "
     )
     + _BATCHES_ADVICE,
     arguments=SqlArguments,

@@ -29,6 +29,7 @@ from server.gateway.custom_arguments import ProposalOptions
 from server.gateway.errors import GatewayRefused, intake_refusal, standard_refusal
 from server.gateway.offers import ProposeTool
 from server.gateway.requests import ListedCall, PlanCall, ProposalCall
+from server.gateway.texts.lean_schemas import lean_schema
 from server.gateway.texts.tool_texts import ToolText
 
 _OPTIONS: Final[Mapping[str, Any]] = {
@@ -136,6 +137,8 @@ def normalize_options(given: Mapping[str, Any]) -> dict[str, Any]:
 
 def _tool_text(grant: str, name: str, tool: ServerTool, options: tuple[str, ...]) -> ToolText:
     own, place = tool.schema_at("/properties/arguments"), ["place"] if len(tool.places) > 1 else []
+    if tool.is_connector:
+        own = lean_schema(own)
     return ToolText(
         name=tool.name,
         title=f"{grant}: {name.replace('_', ' ')}",

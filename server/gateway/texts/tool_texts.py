@@ -100,10 +100,7 @@ QUERY: Final = ToolText(
     idempotent=True,
     open_world=True,
 )
-_GENERAL_DESCRIPTIONS: Final = {
-    "article_id": "Only for WordPress articles. For any other object, use `object_id`.",
-    "search": "Find your commands by words in their titles or keys.",
-}
+_GENERAL_DESCRIPTIONS: Final = {"search": "Find your commands by words in their titles or keys."}
 QUERY_WITHOUT_SITES: Final = replace(
     QUERY,
     title="Get the status of a proposal",
@@ -113,7 +110,7 @@ QUERY_WITHOUT_SITES: Final = replace(
         "properties": {
             key: {**each, "description": _GENERAL_DESCRIPTIONS[key]} if key in _GENERAL_DESCRIPTIONS else each
             for key, each in QUERY.input_schema["properties"].items()
-            if key not in ("post", "read", "category", "tag")
+            if key not in ("article_id", "post", "read", "category", "tag")
         },
     },
     open_world=False,

@@ -86,4 +86,5 @@ def _read_tool(system: str, read: Read, places: Mapping[str, Place]) -> ServerTo
         check=model.check,
         read_only=True,
         places=tuple(places),
+        is_connector=True,
     )

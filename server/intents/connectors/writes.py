@@ -79,6 +79,7 @@ class WriteTool:
             check=self._model.check,
             read_only=False,
             places=tuple(self._places),
+            is_connector=True,
             has_diff=True,
             has_undo=self.write.undo is not None,
             labels=self.write.labels,
