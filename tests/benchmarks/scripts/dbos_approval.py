@@ -1,10 +1,10 @@
-"""Serves a DBOS workflow that waits for an approval and adds a note. Arguments: DATABASE API_URL PORT [POLL_S].
+"""Serves a DBOS workflow that waits for an approval and adds a note. Arguments: DATABASE API_URL PORT.
 
 It runs in the peers' environment. One process has the MCP tools, the approver's route and the workflows, which is the
 fastest way to deploy DBOS.
 
-On SQLite, DBOS polls for each awaited approval. Without POLL_S it keeps its default interval of a second, and the
-approver's route wakes the workflow, as Remit's bus does and as DBOS does by itself on PostgreSQL.
+On SQLite, DBOS polls for each awaited approval once a second. So the approver's route wakes the workflow, as Remit's
+bus does and as DBOS does by itself on PostgreSQL.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ from mcp.server import MCPServer
 from starlette.responses import Response
 
 APPROVAL_S = 600
-database, api_url, port, *poll_s = sys.argv[1:]
+database, api_url, port = sys.argv[1:]
 server = MCPServer("dbos", log_level="ERROR")
 api = httpx2.AsyncClient(base_url=api_url, trust_env=False, timeout=60)
 handles = {}
@@ -53,7 +53,7 @@ async def result(note_id: str) -> dict:
 async def approve(request):
     note_id = request.path_params["note_id"]
     await DBOS.send_async(note_id, "approved")
-    if not poll_s and "://" not in database:
+    if "://" not in database:
         wake_workflow(note_id)
     return Response()
 
@@ -79,7 +79,5 @@ async def main():
 
 
 config = {"name": "bench", "system_database_url": database_url(), "log_level": "ERROR"}
-if poll_s:
-    config["notification_listener_polling_interval_sec"] = float(poll_s[0])
 dbos = DBOS(config=config)
 asyncio.run(main())
