@@ -184,7 +184,7 @@ class Gateway:
         self._query_rates = RateLimiter(clock, rates)
         self._anonymous_refusal_rate = RateLimiter(clock)
         self._refusal_record_rates = RateLimiter(clock)
-        self._just_checked: tuple[Capability | None, float] = (None, 0.0)
+        self._just_checked: list[tuple[Capability, float]] = []
 
     async def authenticate(self, raw: str) -> Capability:
         """Verify the token of an HTTP request before its body is read. Raises GatewayRefused."""
@@ -197,7 +197,7 @@ class Gateway:
             began_s = self._clock.awake_s()
             await self._check_revocation(capability, "http", "")
             capability = await self._within_current_limits(capability, "http", "")
-            self._just_checked = (capability, began_s)
+            self._just_checked = [*self._recent_checks(), (capability, began_s)]
         except StoreError:
             # This grants nothing: without `_just_checked`, `identify_caller` makes the check itself.
             log.debug("could not check for revocation; the tool call will check again")
@@ -433,13 +433,15 @@ class Gateway:
 
     def _consume_recent_check(self, capability: Capability) -> bool:
         """Whether `authenticate` has just checked this request. Its check serves one call of `identify_caller`."""
-        checked_capability, checked_at_s = self._just_checked
+        recent = self._recent_checks()
         # Identity, not equality: another request with the same token needs its own check.
-        if checked_capability is not capability:
-            return False
-        self._just_checked = (None, 0.0)
-        # A client that sends its body slowly must not be able to outlast a revocation.
-        return self._clock.awake_s() - checked_at_s < _SAME_CHECK_S
+        self._just_checked = [check for check in recent if check[0] is not capability]
+        return len(self._just_checked) < len(recent)
+
+    def _recent_checks(self) -> list[tuple[Capability, float]]:
+        """A client that sends its body slowly must not be able to outlast a revocation."""
+        now_s = self._clock.awake_s()
+        return [(checked, began_s) for checked, began_s in self._just_checked if now_s - began_s < _SAME_CHECK_S]
 
     async def _check_revocation(self, capability: Capability, intent: str, target: str) -> None:
         """Refuse a correctly signed token that is no longer valid."""

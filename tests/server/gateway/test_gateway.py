@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -190,6 +191,17 @@ async def test_a_request_cannot_use_the_check_of_another_one(gateway, journal):
     await gateway.authenticate(TOKEN)
     journal.revocation = "revoked"
     assert (await refusal_of(gateway.authorize(ARTICLE, caller()))).code == "revoked"
+
+
+async def test_overlapping_requests_are_checked_once_each(gateway, journal):
+    first = await gateway.authenticate(TOKEN)
+    second = await gateway.authenticate(TOKEN)
+    journal.why_not = AsyncMock(return_value=None)
+    await gateway.authorize(ARTICLE, lambda: first)
+    await gateway.authorize(ARTICLE, lambda: second)
+    assert journal.why_not.await_count == 0
+    await gateway.authorize(ARTICLE, lambda: first)
+    assert journal.why_not.await_count == 1
 
 
 async def test_a_token_ends_with_its_persons_access(gateway, journal):
