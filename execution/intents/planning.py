@@ -159,7 +159,7 @@ def plan_intent(
     steps, sagas = _planned_steps(intent, intent.steps, args, places[proposed.site].settings)
     with _refuse_on_user_error(intent):
         target = _target_id(intent, proposed.site, args)
-        params = {
+        params: dict[str, Any] = {
             "intent": intent.name,
             "definition": definition_version(intent),
             "place": proposed.site,
@@ -172,9 +172,9 @@ def plan_intent(
             **({nested.PLAN_KEY: sagas} if sagas else {}),
             **({MEMBER_ORDER: dict(proposed.member_order)} if proposed.member_order else {}),
         }
-    _reload_arguments(
-        intent, _dump_arguments(args, set(intent.arguments.model_fields))
-    )  # as a worker will, with the defaults
+        has_defaults = canonical(params["arguments"]) != canonical(dict(proposed.arguments))
+    if has_defaults:
+        _reload_arguments(intent, params["arguments"])  # as a worker will
     plan = Plan(params=params, resources=(locked_resource(params),), target=target, erasable=intent.erasable)
     return media.add_to_plan(plan, proposed) if media else plan
 
