@@ -68,8 +68,8 @@ FIRST_SEEDS = {
     ignores_late_requests: 5,
     restocks_on_every_cancellation: 56,
     approves_a_fixed_value_again: 4,
-    takes_any_edit_for_its_own: 2,
-    counts_a_recomputed_change_twice: 27,
+    takes_any_edit_for_its_own: 39,
+    counts_a_recomputed_change_twice: 31,
     deletes_notes_that_it_did_not_claim: 6,
     excuses_no_own_write: 6,
 }
