@@ -24,3 +24,8 @@ def trace_fields() -> dict[str, str]:
     """Return the HTTP headers, or the members of an MCP request's `_meta`, for the current work."""
     traceparent = _TRACEPARENT.get()
     return {} if traceparent is None else {"traceparent": traceparent}
+
+
+def trace_id(kept: str | None) -> str | None:
+    """Return the 32-digit trace ID of a stored context."""
+    return None if kept is None else kept[3:35]

@@ -46,11 +46,6 @@ def trace_context_to_store(meta: Mapping[str, Any]) -> str | None:
     return f"{parent} {state}" if state else parent
 
 
-def trace_id(kept: str | None) -> str | None:
-    """Return the 32-digit trace ID of a stored context."""
-    return None if kept is None else kept[3:35]
-
-
 def work_span(what: str, root: Command, row: Command) -> AbstractContextManager[None]:
     """A span of work on one row of a saga, linked to the call that proposed it."""
     attributes = {

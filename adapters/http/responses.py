@@ -5,7 +5,6 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from email.utils import parsedate_to_datetime
 from typing import Final
 
 from _remit.error_codes import ErrorCode
@@ -139,6 +138,8 @@ def rate_limit_reset_s(remaining: str | None, reset: str | None, date: str | Non
 
 def http_date(value: str | None) -> datetime | None:
     """The moment in a Date header (RFC 9110 §5.6.7); None when it is missing or malformed."""
+    from email.utils import parsedate_to_datetime  # every command imports this module
+
     if value is None:
         return None
     try:

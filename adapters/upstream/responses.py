@@ -6,7 +6,6 @@ import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from email.message import Message
 from typing import Any, Final
 
 from _remit.error_codes import ErrorCode
@@ -143,6 +142,8 @@ class CallResponse:
 
 def _decode(body: bytes, content_type: str) -> str:
     """Use the declared charset. Valid UTF-8 is kept, because many servers declare Latin-1 by default."""
+    from email.message import Message  # every command imports this module
+
     header = Message()
     header["Content-Type"] = content_type
     charset = header.get_content_charset() or json.detect_encoding(body)

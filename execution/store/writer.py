@@ -10,7 +10,6 @@ from collections.abc import Awaitable, Callable, Collection
 from typing import Any
 
 from sqlalchemy import Connection, Engine
-from sqlalchemy.ext.asyncio import AsyncEngine
 
 from execution.core.unit_of_work import CommitUnit
 from execution.store.batches.executors import Executor, ThreadExecutor
@@ -22,11 +21,11 @@ from execution.store.batches.readers import ReaderPool
 class Store:
     """A process's handle on the journal. Without a `reader` every read goes through the writer (simulations)."""
 
-    def __init__(self, engine: Engine, *, executor: Executor, reader: ReaderPool | AsyncEngine | None = None) -> None:
+    def __init__(self, engine: Engine, *, executor: Executor, reader: ReaderPool | None = None) -> None:
         self.engine = engine
         self.outage = OutageLog()
         self._executor = self._hot = executor
-        self._reader = ReaderPool(reader.url) if isinstance(reader, AsyncEngine) else reader
+        self._reader = reader
         executor.open(engine)
         if engine.dialect.name == "postgresql":  # every query costs a round trip, which must not delay a fence
             self._hot = ThreadExecutor("remit-hot-reader")

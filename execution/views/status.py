@@ -12,6 +12,7 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final
 
+from _remit.trace_context import trace_id
 from execution.admission.history import ObjectState, load_object_state_by_root
 from execution.admission.precedence import next_version
 from execution.admission.repeat import describe_proposer
@@ -63,7 +64,6 @@ from execution.store.incarnation import clock_high_ms, installation_of
 from execution.store.objects import history as object_history
 from execution.store.objects.targets import replaced_by
 from execution.store.writer import Store
-from execution.tracing import trace_id
 from execution.views.ending import Ending, ending_of
 from execution.views.follow_ups import follow_ups
 from execution.views.messages import MessageFacts, next_action, outage_sentences, poll_after_s, status_message

@@ -14,8 +14,6 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final, TextIO
 
-from opentelemetry.trace import set_tracer_provider
-
 from capabilities.credential import redact
 from execution.text.invisible_chars import escape_invisible
 
@@ -141,6 +139,7 @@ def tracing(endpoint: str | None, *, network: NetworkSettings | None = None) -> 
         from opentelemetry.sdk.resources import Resource
         from opentelemetry.sdk.trace import TracerProvider
         from opentelemetry.sdk.trace.export import BatchSpanProcessor
+        from opentelemetry.trace import set_tracer_provider
 
         from adapters.http.network import DIRECT
         from server.observability.spans import RedactingExporter

@@ -9,9 +9,8 @@ from opentelemetry.propagators.textmap import Setter, default_setter
 from opentelemetry.trace import format_trace_id, get_current_span
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-from _remit.trace_context import trace_fields
+from _remit.trace_context import trace_fields, trace_id
 from adapters.http.network import NetworkSettings
-from execution.tracing import trace_id
 
 
 class NamedSystemsPropagator(TraceContextTextMapPropagator):

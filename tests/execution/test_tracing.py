@@ -8,9 +8,10 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from opentelemetry.trace import StatusCode
 
+from _remit.trace_context import trace_id
 from execution import tracing
 from execution.core.frozen import fast_replace
-from execution.tracing import trace_context_to_store, trace_id, work_span
+from execution.tracing import trace_context_to_store, work_span
 from tests.execution.core.rows import row
 
 TRACE = "4bf92f3577b34da6a3ce929d0e0e4736"

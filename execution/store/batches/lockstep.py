@@ -11,11 +11,14 @@ from typing import Any, cast
 
 from sqlalchemy import Connection, Result, ScalarResult, SelectBase
 from sqlalchemy.util import await_, greenlet_spawn
+from sqlalchemy.util.concurrency import in_greenlet
 
 from execution.store.batches.combined import fetch_combined
 from execution.store.connection import Statement
 from execution.store.sql.selects import compile_select
 from execution.store.sql.statements import Pipeline
+
+in_greenlet()  # SQLAlchemy loads greenlet on first use, which two reader threads must not do at once
 
 
 def read_each[Item, T](conn: Connection, items: Iterable[Item], read: Callable[[Connection, Item], T]) -> list[T]:

@@ -15,11 +15,10 @@ import re
 import sqlite3
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from sqlalchemy import URL, Connection, Engine, create_engine, event, make_url
 from sqlalchemy.exc import ArgumentError
-from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 from sqlalchemy.pool import StaticPool
 
 from execution.store.connection import READING
@@ -29,6 +28,9 @@ from execution.store.drivers.checkpoints import FULL_SYNC
 from execution.store.errors import StoreUnavailable, StoreUnusable
 from execution.store.sql import statements
 from execution.store.sql.driver_errors import corruption_error
+
+if TYPE_CHECKING:
+    from sqlalchemy.ext.asyncio import AsyncEngine
 
 BUSY_TIMEOUT: Final = "PRAGMA busy_timeout=30000"
 """How long a process waits for another one's write; the worst wait measured with four writers was 1.2 s."""
@@ -122,6 +124,8 @@ def snapshot_engine(url: URL) -> Engine:
 
 def reader_engine(url: URL) -> AsyncEngine:
     """Create an asynchronous engine whose connections cannot write."""
+    from sqlalchemy.ext.asyncio import create_async_engine  # it imports the whole ORM
+
     if url.get_backend_name() != "sqlite":
         from execution.store.drivers import postgresql
 

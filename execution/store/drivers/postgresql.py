@@ -9,7 +9,7 @@ import json
 import re
 from collections.abc import Mapping
 from contextlib import ExitStack, suppress
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import parse_qsl, quote, urlencode
 
 import psycopg
@@ -20,7 +20,6 @@ from pydantic_core import PydanticSerializationError, to_json
 from sqlalchemy import URL, Column, Connection, Engine, NullPool, String, create_engine, event
 from sqlalchemy.dialects.postgresql.base import PGDDLCompiler
 from sqlalchemy.exc import DBAPIError
-from sqlalchemy.ext.asyncio import AsyncEngine, create_async_engine
 
 from execution.store.connection import PREAMBLE, READING
 from execution.store.drivers import logins
@@ -29,6 +28,9 @@ from execution.store.drivers.pipeline import PipelinedConnection, QueueingCursor
 from execution.store.drivers.pool import ConnectionPool
 from execution.store.errors import StoreUnusable
 from execution.store.sql import bulk, statements
+
+if TYPE_CHECKING:
+    from sqlalchemy.ext.asyncio import AsyncEngine
 
 IDLE_TIMEOUT_MS: Final = 5_000
 """The server ends a write transaction whose client is silent for this long, which releases its locks."""
@@ -123,6 +125,8 @@ def writer_engine(url: URL, pool_size: int) -> Engine:
 
 def reader_engine(url: URL, pool_size: int) -> AsyncEngine:
     """Create the engine for operator and tool queries."""
+    from sqlalchemy.ext.asyncio import create_async_engine  # it imports the whole ORM
+
     engine = create_async_engine(
         url,
         async_creator=lambda: logins.connect_async(

@@ -27,6 +27,7 @@ OTHER_PRODUCTS = r"execution\.articles\.(publishing|withdrawal)|adapters\.wordpr
 NOT_FOR_STATUS = r"jwt|mcp|httpx|server\.(doctor|jobs\.journal\.archive|gateway\.results)"
 UPGRADE_NOTES = r"server\.setup\.installing\.upgrade_notes"
 POSTGRESQL_DIALECT = r"sqlalchemy\.dialects\.postgresql"
+UNUSED_LIBRARIES = r"sqlalchemy\.(orm|ext\.asyncio)|email\.(message|utils)|opentelemetry"
 CONNECT_MODULES_MAX = 90
 LS_MODULES_MAX = 410
 LIST_MODULES = """
@@ -163,5 +164,5 @@ def test_a_home_without_wordpress_imports_no_publishing(recorder, tmp_path):
     assert matching(NOT_FOR_STATUS, recorder.modules_of("status", command_id, "--home", desk.home)) == []
 
     modules = recorder.modules_of("ls", "--json", "--home", desk.home)
-    assert matching(f"{OTHER_PRODUCTS}|{UPGRADE_NOTES}|{POSTGRESQL_DIALECT}", modules) == []
+    assert matching(f"{OTHER_PRODUCTS}|{UPGRADE_NOTES}|{POSTGRESQL_DIALECT}|{UNUSED_LIBRARIES}", modules) == []
     assert len(own(modules)) <= LS_MODULES_MAX
