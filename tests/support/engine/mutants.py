@@ -100,18 +100,13 @@ def checks_the_turn_only_before_the_fence(patch):
     patch.setattr(turns.Turn, "fence_guard", lambda self, root, other: other)
 
 
-def reserves_no_row(patch):
-    """This is no fault by itself. A reservation hides the next two, unless the writes are in different workers."""
-    patch.setattr(turns, "_reserve_objects", lambda env, root, turn: turn)
-
-
 def ignores_running_writes_of_a_row(patch):
-    reserves_no_row(patch)
     patch.setattr(writers, "holders", lambda *_, **__: [])
 
 
 def checks_a_row_s_turn_only_before_the_fence(patch):
-    reserves_no_row(patch)
+    """Without reservations, two writes also race within one worker, so far fewer schedules are needed."""
+    patch.setattr(turns, "_reserve_objects", lambda env, root, turn: turn)
     patch.setattr(turns.Turn, "is_overtaken", lambda *_: False)
 
 
