@@ -42,7 +42,7 @@ decisions = new_command_group("Manage what agents may read and propose.")
 
 DecisionArgument = Annotated[str, typer.Argument(metavar="ACCESS", help="ID or prefix from `remit access ls`.")]
 AgentOption = Annotated[str, typer.Option("--agent", help="Name of the agent (or person), e.g. writer.")]
-_SystemsArgument = Annotated[list[str], typer.Argument(metavar="SYSTEM...", help="Name of a system or site.")]
+_SystemsArgument = Annotated[list[str], typer.Argument(metavar="SYSTEM", help="Name of a system or site.")]
 IntentOption = Annotated[
     list[str] | None,
     typer.Option(

@@ -61,7 +61,7 @@ def move_to_postgresql(
     After `remit restore`, this loads the backup's journal into the empty database.
     """
     from execution.store.drivers.engine import display_name
-    from server.cli.backup.settling import FREEZE_STEPS
+    from server.cli.journal.settling import FREEZE_STEPS
     from server.cli.progress import progress_bar
     from server.configuration.loader import load_config
     from server.configuration.restored_people import is_unconfirmed

@@ -8,7 +8,7 @@ import typer
 
 from server.cli.backup.interruption import cleaning_up_on_sigterm
 from server.cli.backup.journal_check import JournalCheck
-from server.cli.backup.settling import FREEZE_STEPS
+from server.cli.journal.settling import FREEZE_STEPS
 from server.cli.options import HomeOption, JsonOption, with_home, with_installation
 from server.cli.output import Output, pluralize, text_line
 from server.exits import CommandFailed

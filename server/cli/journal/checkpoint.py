@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from _remit import files
-from server.cli.backup.settling import settling_steps
 from server.cli.help_text import new_command_group
+from server.cli.journal.settling import settling_steps
 from server.cli.options import HomeOption, JsonOption, OperatorOption, acting_operator, with_home, with_installation
 from server.cli.output import Output, render_document, render_table, text_line
 from server.configuration.roles import OperatorVerb
