@@ -122,11 +122,11 @@ def _folded(text: str) -> str:
     return unquoted.replace("İ", "i").lower().replace("ς", "\N{GREEK SMALL LETTER SIGMA}")
 
 
-def _spans(text: str, secrets: dict[str, bool]) -> Iterator[tuple[int, int]]:
+def _spans(text: str, occurring: dict[str, bool]) -> Iterator[tuple[int, int]]:
     """A weak secret counts only as a value of its own, and not as a key, a word in a sentence or part of a number."""
     folded = _folded(text)
     gaps = [match.start() - earlier for earlier, match in enumerate(_QUOTING.finditer(text))]
-    for secret, is_distinctive in secrets.items():
+    for secret, is_distinctive in occurring.items():
         position = 0
         while (first := folded.find(secret, position)) >= 0:
             last = first + len(secret) - 1
