@@ -25,7 +25,7 @@ import os
 import statistics
 import sys
 import time
-from contextlib import ExitStack, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 from functools import partial
 from typing import NamedTuple
 from unittest.mock import patch
@@ -50,6 +50,8 @@ from tests.testbeds.postgres_cluster import private_postgres, program
 DELAY_S = 0.002
 ROUNDS = 5
 WARM_UP = 5
+TOKENS = 4
+"""The rounds have more calls than one token may make."""
 ROUND_MAX_S = 300
 WAIT_S = 20
 WRITES_BY_CALLERS = {1: 15, 32: 96}
@@ -77,10 +79,14 @@ class Remit:
 
     @asynccontextmanager
     async def writer(self):
-        connection = self._home.connect("--intent", "note", "--open", max(WRITES_BY_CALLERS))
-        async with connection as agent, open_installation(load_config(self._home.path)) as at:
+        options = ("--intent", "note", "--open", max(WRITES_BY_CALLERS))
+        connections = [self._home.connect(*options) for _ in range(TOKENS)]
+        async with AsyncExitStack() as stack:
+            agents = itertools.cycle([await stack.enter_async_context(each) for each in connections])
+            at = await stack.enter_async_context(open_installation(load_config(self._home.path)))
 
             async def write(note_id, load_request=approvals.load_pending_approval):
+                agent = next(agents)
                 status = await agent("propose_note", note_id=note_id, wait_seconds=WAIT_S)
                 status = await wait_for_state(agent, status, "AWAITING_APPROVAL")
                 shown = await load_request(at, status["command_id"])
