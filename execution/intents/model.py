@@ -1,5 +1,8 @@
 """The types that describe an intent. Each validates itself, so an unsafe intent fails when its module is imported."""
 
+# `inspect.signature` evaluates annotations, and public classes here name types that are imported only for mypy.
+from __future__ import annotations
+
 import json
 import math
 import re

@@ -5,12 +5,10 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from execution.core.calls.wording import WordedChange
 from execution.core.events import canonical
-
-if TYPE_CHECKING:
-    from execution.core.calls.wording import WordedChange
 
 ChangeValue = str | Mapping[str, Any] | None
 CONTEXT_ATTRIBUTES: Final = (

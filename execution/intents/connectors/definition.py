@@ -1,5 +1,8 @@
 """The types that describe a connector: several reads and previewed writes on one connection to a system."""
 
+# `inspect.signature` evaluates annotations, and public classes here name types that are imported only for mypy.
+from __future__ import annotations
+
 from collections.abc import Callable, Mapping, MutableMapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from typing import TYPE_CHECKING, Any, Final, Literal
