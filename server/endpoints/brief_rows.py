@@ -59,7 +59,8 @@ def _worth_listing(rows: Sequence[dict[str, Any]], count: int) -> Sequence[dict[
 
 def _difference(previous: dict[str, Any], row: dict[str, Any]) -> dict[str, Any]:
     """A row with another table, action or set of columns stays whole."""
-    before, values = previous["values"], row["values"]
+    before = previous["values"]
+    values = row["values"]
     if previous | {"values": before.keys()} != row | {"values": values.keys()}:
         return row
     # In Python, 1 equals True and 1.0.

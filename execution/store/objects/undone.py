@@ -32,9 +32,9 @@ _LOST_STEPS: Final = CompiledQuery(
 
 def undos_of(conn: Connection, root: Command) -> list[Command]:
     """Return the commands that were proposed to undo this one, oldest first. An article's are its later versions."""
-    workflow, version = root.workflow_id, root.object_version
-    if not root.saga_kind.writes_article:
-        workflow, version = undo_workflow(root), 0
+    is_article = root.saga_kind.writes_article
+    workflow = root.workflow_id if is_article else undo_workflow(root)
+    version = root.object_version if is_article else 0
     found = map(COMMAND.load, _UNDOS.rows(conn, root.tenant, workflow, version, f"%{root.command_id}%"))
     return [each for each in found if undoes(each) == root.command_id]
 

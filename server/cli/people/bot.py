@@ -350,10 +350,12 @@ def _show_credentials(
     for_receiver = change.webhook.shown if change.webhook else {}
     if change.client_secret:
         values = urls | {"client_id": change.bot.name, "client_secret": change.client_secret} | for_receiver
-        credentials, besides = as_variables(values) + "\n", {}
+        credentials = as_variables(values) + "\n"
+        besides = {}
     else:
         values = urls | {"private_key": result.private_key} | for_receiver
-        credentials, besides = result.private_key, for_receiver
+        credentials = result.private_key
+        besides = for_receiver
     is_saved = file is not None and _save_credentials(file, credentials)
     notes = [*change.notes, *([_RESTART_NOTE] if needs_restart else [])]
     if output.as_json:
@@ -375,7 +377,8 @@ def _describe_new_access(
     from server.operations.people.bot_quotas import describe_quotas
     from server.operations.people.bots import describe_bot
 
-    found, output = change.bot, Output(as_json=False)
+    found = change.bot
+    output = Output(as_json=False)
     when = " after a restart" if needs_restart else ""
     output.note(f"{found.name} belongs to {found.owner}, and can use {describe_bot(at, found)}{when}.")
     output.note(describe_quotas(settings, found.client, found.decision.uses_max))
