@@ -22,7 +22,7 @@ from tests.support.services import free_port
 
 ROUNDS = 5
 REMIT = (sys.executable, "-P", "-m", "remit")
-JOURNAL_LIBRARIES = "pydantic, sqlalchemy.ext.asyncio, typer"
+JOURNAL_LIBRARIES = "pydantic, sqlalchemy, typer"
 
 
 class ServedHome:

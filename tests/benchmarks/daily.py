@@ -29,7 +29,7 @@ ROUNDS = 7
 START_MAX_S = 120
 SETTLE_S = 10
 IDLE_S = 60
-LIBRARIES_OF_LS = "import pydantic, sqlalchemy.ext.asyncio, typer"
+LIBRARIES_OF_LS = "import pydantic, sqlalchemy, typer"
 EMPTY_SERVER = "from mcp.server.mcpserver import MCPServer; MCPServer('empty').run()"
 
 
