@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from adapters.database.rows.changes import RowChange, by_table
+from adapters.database.rows.changes import RowChange, by_table, pick
 from adapters.database.rows.display import joined
 from adapters.database.rows.hidden_errors import without_hidden_values
 from adapters.database.side_effects.model import Counts, TableEffect
@@ -69,13 +69,16 @@ async def _put_back(observer: Observer, cells: Sequence[RowChange]) -> None:
 
     Each table is a step of its own, because its triggers may change the tables before it again.
     """
+    current = await observer.writer.current(cells)  # a cell has one column, and `restore` needs whole rows
     updates: dict[object, RowChange] = {}
     for cell in cells:
         table = cell.table
         (name,) = cell.written
         if "update" not in table.rights or "update" in table.columns[name].denied:
             raise _cannot_put_back([cell], "its login may not update it")
-        row = updates.get((table.root, cell.id), RowChange(table, cell.id, {}, {}))
+        if (stored := current[table].get(pick(cell.row, table.key))) is None:
+            raise _cannot_put_back([cell], "its login cannot read the row")
+        row = updates.get((table.root, cell.id), RowChange(table, cell.id, stored, stored))
         before = {**(row.before or {}), **cell.row}
         after = {**(row.after or {}), **(cell.before or {})}
         updates[table.root, cell.id] = RowChange(table, cell.id, before, after, (*row.written, name))

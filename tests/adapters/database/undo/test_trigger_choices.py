@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.triggers import trigger
 from tests.adapters.database.writing import Writer, hiding
@@ -36,6 +38,15 @@ async def test_restoring_a_line_does_not_take_its_stock_again(db):
     assert db.sql("SELECT stock, version FROM product") == [(64, 1)]
     assert db.sql("SELECT (SELECT count(*) FROM history), count(*) FROM line") == [(1, 1)]
     assert "product.stock was put back" in undo.result.notice
+
+
+@on_all_databases
+@pytest.mark.parametrize("columns", ["version", "stock", "stock, version"])
+async def test_a_value_is_put_back_in_a_table_with_a_unique_index(db, columns):
+    shop(db, ("INSERT", TAKE))
+    writer = Writer(db, f"CREATE UNIQUE INDEX only_one ON product ({columns})")
+    await (await writer.asked_again(await writer.run(DELETE), "product.stock")).apply()
+    assert db.sql("SELECT stock, (SELECT count(*) FROM line) FROM product") == [(70, 1)]
 
 
 @on_all_databases

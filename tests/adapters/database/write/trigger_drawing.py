@@ -33,15 +33,18 @@ class Write:
 def draw_shop(db, draw):
     """Return a script that replaces the tables."""
     lines = ", ".join(f"({key}, {product}, {amount}, 0)" for key, (product, amount) in LINES.items())
+    columns = ", ".join(f"{name} integer" for name in COMPUTED)
     script = [
         *(f"DROP TABLE IF EXISTS {table}" for table in ("line", "product", "history")),
         *(f"DROP FUNCTION IF EXISTS on_{name}" for name in (*_VERSIONS, "mark") if db.is_postgresql),
-        f"CREATE TABLE product (id integer PRIMARY KEY, stock integer, {' integer, '.join(COMPUTED)} integer)",
+        f"CREATE TABLE product (id integer PRIMARY KEY, stock integer, {columns}, sku integer)",
+        "CREATE UNIQUE INDEX by_sku ON product (sku)",
+        "CREATE UNIQUE INDEX by_sku_and_stock ON product (stock, sku)",
         """CREATE TABLE line (id integer PRIMARY KEY, product integer, amount integer, is_marked integer,
           FOREIGN KEY (product) REFERENCES product (id))""",
         "CREATE TABLE history (id integer PRIMARY KEY)",
         "INSERT INTO history VALUES (0)",
-        "INSERT INTO product VALUES (1, 70, 30, 1, 50, 0, 0, 0, 0), (2, 70, 8, 0, 13, 0, 0, 0, 0)",
+        "INSERT INTO product VALUES (1, 70, 30, 1, 50, 0, 0, 0, 0, 101), (2, 70, 8, 0, 13, 0, 0, 0, 0, 102)",
         f"INSERT INTO line VALUES {lines}",
     ]
     return f"{'; '.join(script)}; {_triggers(db, draw)}".strip()
