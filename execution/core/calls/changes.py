@@ -1,14 +1,19 @@
 """The list of changes behind a preview: which objects a call creates, changes, moves or deletes."""
 
+# `inspect.signature` evaluates annotations, and a public class here names a type that is imported only for mypy.
+from __future__ import annotations
+
 import json
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from enum import StrEnum
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
-from execution.core.calls.wording import WordedChange
 from execution.core.events import canonical
+
+if TYPE_CHECKING:
+    from execution.core.calls.wording import WordedChange
 
 ChangeValue = str | Mapping[str, Any] | None
 CONTEXT_ATTRIBUTES: Final = (
