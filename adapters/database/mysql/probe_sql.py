@@ -1,9 +1,13 @@
 """The expressions for the rows that have secrets."""
 
 from collections.abc import Sequence
+from typing import Final
 
 from adapters.database.mysql.names import literal
 from adapters.database.privacy.probes.sql import ProbeSql
+
+_LATIN1_BYTES: Final = {ord(bytes([byte]).decode("cp1252", "ignore") or chr(byte)): byte for byte in range(256)}
+"""The server's latin1 is cp1252, with a character for each of the bytes that this lacks."""
 
 
 class MysqlProbeSql(ProbeSql):
@@ -22,8 +26,15 @@ class MysqlProbeSql(ProbeSql):
         return f"CONCAT_WS(',', {values})"
 
     def text(self, column: str, type_name: str) -> str:
-        """Return a column's value as text."""
+        """Bytes that are not UTF-8 would be lost in a cast, and MySQL would return NULL for the whole value."""
+        if _is_binary(type_name):
+            return f"CONVERT({column} USING latin1)"
         return column if _is_text(type_name) else f"CAST({column} AS char)"
+
+    def content(self, text: str | bytes, type_name: str) -> str | bytes:
+        """Reverse the conversion of a binary value."""
+        is_converted = _is_binary(type_name)
+        return text.translate(_LATIN1_BYTES).encode("latin-1") if is_converted and isinstance(text, str) else text
 
     def typed(self, text: str, type_name: str) -> str:
         """Return a text as a value of a column's type."""
@@ -39,6 +50,10 @@ class MysqlProbeSql(ProbeSql):
         """MySQL writes a group as `$1`, and MariaDB with a backslash."""
         group = f"IF(VERSION() LIKE '%MariaDB%', {literal(chr(92))}, '$')"
         return f"REGEXP_REPLACE({text}, {pattern}, CONCAT({group}, {literal(f'1{mask}')}))"
+
+
+def _is_binary(type_name: str) -> bool:
+    return type_name.endswith(("binary", "blob"))
 
 
 def _is_text(type_name: str) -> bool:

@@ -5,8 +5,9 @@ Documents are scanned and not parsed, because a read can return a part of one.
 
 import json
 import re
+from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import accumulate
 from typing import Final, NamedTuple
@@ -14,6 +15,7 @@ from typing import Final, NamedTuple
 from adapters.database.privacy.column_values import SampledColumn
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.masks import PREFIX, PSEUDONYM
+from adapters.database.privacy.nested_values import Element, binary_values, elements, has_nested_values
 from adapters.database.privacy.secret_names import is_secret_key
 from remit import CREDENTIAL_MASK, Secrecy, find_secrets, judge_setting
 
@@ -46,6 +48,7 @@ _SAME_DIGITS: Final = str.maketrans("123456789", "000000000")
 _WORD_VALUE: Final = re.compile(r'(?:s:\d++:)?"(?P<word>[^\s"\\]{4,512}+)"')
 _EXAMPLE_SECRETS: Final = ("x7k2m5zr3vb6nwt9q4jd", "483920")
 _NESTED_CHARS_MIN: Final = 8
+_DEPTH_MAX: Final = 8
 
 
 class Span(NamedTuple):
@@ -66,6 +69,7 @@ class Masker:
             without its name.
         stored_in: The columns without a verdict, of which the value may be one.
         computed_from: The columns without a verdict, from which the value may have been computed.
+        depth: How many arrays, rows and binary values are around the value.
     """
 
     readable: Collection[str] = ()
@@ -74,6 +78,7 @@ class Masker:
     may_be_copy: bool = True
     stored_in: Sequence[SampledColumn] = ()
     computed_from: Sequence[SampledColumn] = ()
+    depth: int = 0
 
     def is_secret(self, name: str, value: str, *, is_setting: bool = False) -> bool:
         """Return whether a whole value is a secret under its name. A switch or a count never is."""
@@ -113,6 +118,8 @@ class Masker:
             return True
         if not _BEYOND_HEX.search(whole):  # numbers, times, UUIDs and digests
             return False
+        if any(map(has_nested_values, texts)):
+            return True
         examples = _examples_of_forms(texts, whole)
         joined = "\n".join(examples)
         if '\\"' in joined or _DOCUMENT.search(joined):
@@ -121,9 +128,31 @@ class Masker:
 
     def spans(self, text: str, settings: Collection[str] = ()) -> list[Span]:
         """Return the secrets of a value, in order and without overlaps."""
-        if not settings and self._is_plain(text):
-            return []
-        return self._search(text, settings)
+        found = [] if not settings and self._is_plain(text) else self._search(text, settings)
+        is_whole = found == [Span(0, len(text))]
+        if is_whole or self.depth >= _DEPTH_MAX or not has_nested_values(text):
+            return found
+        inner = replace(self, stored_in=(), depth=self.depth + 1)
+        if parts := list(elements(text)):
+            return inner._in_elements(parts, found)
+        inner = replace(inner, computed_from=())
+        return _merged([*found, *(Span(*span) for span, content in binary_values(text) if inner.spans(content))])
+
+    def _in_elements(self, parts: Sequence[Element], outer: Sequence[Span]) -> list[Span]:
+        """Keep each mask inside one element, so that the array or row stays valid.
+
+        `outer` has the secrets that were found in the whole text, where one element can explain the next.
+        """
+        found = []
+        ended = set()
+        for part in parts:
+            for start, end, quote in self.spans(part.text):
+                found.append(Span(part.offsets[start], part.offsets[end], json.dumps(quote)[1:-1]))
+                if not part.is_quoted:  # in the whole text, nothing shows where this secret ends
+                    ended.add(part.offsets[start])
+        known = {span[:2] for span in found}
+        remaining = [span for span in outer if span.start not in ended and span[:2] not in known]
+        return _merged([*found, *(each for span in remaining for each in _clipped(span, parts))])
 
     def _is_plain(self, text: str) -> bool:
         """A quick test for the usual value, in which no step of `_search` can find anything."""
@@ -261,6 +290,18 @@ def _unescaped(string: str) -> str:
         return str(json.loads(string)) if string.startswith('"') else string
     except ValueError:
         return string.strip('"')
+
+
+def _clipped(span: Span, parts: Sequence[Element]) -> Iterator[Span]:
+    """Yield what a span covers of each element, without splitting an escape sequence."""
+    for part in parts[bisect_right(parts, span.start, key=lambda each: each.offsets[-1]) :]:
+        offsets = part.offsets
+        if offsets[0] >= span.end:
+            return
+        start = offsets[bisect_right(offsets, max(span.start, offsets[0])) - 1]
+        end = offsets[bisect_left(offsets, min(span.end, offsets[-1]))]
+        if start < end:
+            yield Span(start, end, span.quote if (start, end) == span[:2] else "")
 
 
 def _merged(spans: list[Span]) -> list[Span]:

@@ -10,7 +10,8 @@ from remit import is_secret_name
 
 _NUMBER_TYPE: Final = re.compile(r"((tiny|small|medium|big)?int(eger|\d)?|numeric|decimal)\b")
 _VALUELESS_TYPE: Final = re.compile(r"(bool(ean)?|date(time)?|time(stamp)?(tz)?|interval|real|double|float\d?|enum)\b")
-_OPAQUE_TYPE: Final = re.compile(r"uuid|bytea|inet|tsvector|vector|geometry|geography|year|bit\b", re.I)
+_FIXED_TYPE: Final = re.compile(r"(uuid|inet[46]?|vector|geometry|geography|year|bit( varying)?)(\[\])?", re.I)
+_ENCODED_TYPE: Final = re.compile(r"bytea|tsvector", re.I)
 _KEY_CHARS_MAX: Final = 200
 _COUNT_COLUMN: Final = re.compile(r"(num|number_of|count|total)_\w+_(as|by|per|with)_")
 _PERSONAL_COLUMN: Final = re.compile(
@@ -30,9 +31,14 @@ def can_hold_text(type_name: str) -> bool:
     return not (_VALUELESS_TYPE.match(type_name.lower()) or _NUMBER_TYPE.match(type_name.lower()))
 
 
+def can_hold_secrets(type_name: str) -> bool:
+    """Return whether a read can find a secret inside a value of a type. An unknown type can hold one."""
+    return can_hold_text(type_name) and not _FIXED_TYPE.fullmatch(type_name)
+
+
 def can_hold_documents(type_name: str) -> bool:
     """Return whether a type's text can be a setting or a document."""
-    return can_hold_text(type_name) and not _OPAQUE_TYPE.match(type_name)
+    return can_hold_secrets(type_name) and not _ENCODED_TYPE.match(type_name)
 
 
 def looks_secret(column: str, table: str = "", types: Mapping[str, str] | None = None) -> bool:

@@ -110,14 +110,19 @@ def refuse_computed_mask(dialect: Dialect, changes: Iterable[RowChange]) -> None
     for table, group in by_table(changes).items():
         for name in {name for change in group for name in change.written}:
             values = {change.row.get(name) for change in group}
-            has_mask = CREDENTIAL_MASK in "".join(_texts(dialect, table.columns[name], values))
+            has_mask = _has_mask(" ".join(_texts(dialect, table.columns[name], values)))
             if has_mask and any(_gains_mask(dialect, change, name) for change in group):
                 raise Rejected("masked_value", _MASK_WRITTEN)
 
 
 def _gains_mask(dialect: Dialect, change: RowChange, name: str) -> bool:
-    has_mask = name in change.written and CREDENTIAL_MASK in _text(dialect, change, change.after or {}, name)
-    return has_mask and CREDENTIAL_MASK not in _text(dialect, change, change.before or {}, name)
+    has_mask = name in change.written and _has_mask(_text(dialect, change, change.after or {}, name))
+    return has_mask and not _has_mask(_text(dialect, change, change.before or {}, name))
+
+
+def _has_mask(text: str) -> bool:
+    """A query can return the mask among the bytes of a binary value, which are shown in hexadecimal."""
+    return CREDENTIAL_MASK in text or CREDENTIAL_MASK.encode().hex() in text
 
 
 def _shown_columns(change: RowChange) -> list[str]:

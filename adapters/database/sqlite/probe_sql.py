@@ -7,6 +7,7 @@ from typing import Final
 
 from adapters.database.privacy.probes.coarse_masks import has_hint, is_secret_setting, without_secret_parts
 from adapters.database.privacy.probes.sql import ProbeSql
+from adapters.database.privacy.secret_names import can_hold_secrets
 
 _TEXT_AFFINITY: Final = re.compile(r"(?!.*int).*(char|clob|text)", re.I)
 
@@ -15,6 +16,7 @@ class SqliteProbeSql(ProbeSql):
     """SQLite has no regular expressions, so functions of the reader's connection apply them."""
 
     system_columns = frozenset({"rowid", "oid", "_rowid_"})
+    enforces_types = False
 
     def literal(self, text: str) -> str:
         """A statement cannot contain a NUL character."""
@@ -23,6 +25,13 @@ class SqliteProbeSql(ProbeSql):
     def identity(self, columns: Sequence[str]) -> str:
         """Join hexadecimal values."""
         return " || ',' || ".join(f"hex({column})" for column in columns)
+
+    def start(self, column: str, type_name: str, chars_max: int) -> str:
+        """The functions for text stop at a NUL character. Numbers and times need no search where they are expected."""
+        is_binary = f"typeof({column}) = 'blob' OR instr({column}, char(0))"
+        is_text = "1" if can_hold_secrets(type_name) else f"{column} GLOB '*[^0-9a-fA-F:.+ TZ-]*'"
+        value = f"CASE WHEN {is_binary} THEN {_bytes(column)} WHEN {is_text} THEN {self.text(column, type_name)} END"
+        return f"substr({value}, 1, {chars_max})"
 
     def like_column(self, value: str, type_name: str) -> str:
         """Only a column or a cast makes `= 5` match the text `5`."""
@@ -34,11 +43,12 @@ class SqliteProbeSql(ProbeSql):
 
     def has_hint(self, text: str) -> str:
         """Return the test of a value or a name."""
-        return f"remit_has_hint({_bytes(text)})"
+        return f"({text} IS NOT NULL AND remit_has_hint({_bytes(text)}))"
 
     def has_secret_parts(self, text: str) -> str:
         """Return the test of a value. Each pattern has a colon or `=>`."""
-        return f"(({text} LIKE '%:%' OR {text} LIKE '%=>%') AND {self.without_secret_parts(text)} <> {text})"
+        has_separator = f"(instr({text}, ':') OR instr({text}, '=>'))"
+        return f"({has_separator} AND {self.without_secret_parts(text)} <> CAST({text} AS text))"
 
     def without_secret_parts(self, text: str) -> str:
         """Return the masked value."""

@@ -80,6 +80,7 @@ class Probe:
         has_all_rows: All reachable rows were read.
         is_complete: All reachable rows were read that show a sign of a secret.
         is_ambiguous: A shadow cannot mask the rows that have secrets, and only those.
+        hides_words: Its values have parts in which the database's patterns cannot find a secret.
         visible: The values of the rows that were read, with their masks.
     """
 
@@ -98,6 +99,7 @@ class Probe:
     has_all_rows: bool = True
     is_complete: bool = True
     is_ambiguous: bool = False
+    hides_words: bool = False
     secrets: list[SecretValue] = field(default_factory=list)
     visible: list[str] = field(default_factory=list)
 
@@ -115,6 +117,11 @@ class Probe:
     def is_suspect(self) -> bool:
         """Whether rows that were not read are likely to have secrets."""
         return self.is_holder or bool(self.name_column)
+
+    @property
+    def is_unsearchable(self) -> bool:
+        """Whether a use looks into rows that neither Remit nor the database has searched."""
+        return self.hides_words and not self.is_complete and bool(self.uses_from(Depth.PROBED))
 
     def uses_from(self, depth: Depth) -> list[Use]:
         """Return the uses of at least this depth."""

@@ -43,7 +43,8 @@ def _problem(probe: Probe) -> str:
     if deep and probe.has_failed:
         return f"Remit could not read {probe.label} to check it for secrets. Select it as it is, without a function."
     has_documents = probe.is_holder and not probe.name_column
-    if not probe.is_complete and any(use.names_secret or (has_documents and not use.path) for use in deep):
+    is_likely = any(use.names_secret or (has_documents and not use.path) for use in deep)
+    if probe.is_unsearchable or (is_likely and not probe.is_complete):
         return f"The statement reaches too many rows to check {probe.label} for secrets. {_ADVICE}"
     stored = [use for use in probe.uses if use.replacements or use.is_copy]
     for value in probe.secrets if stored else ():

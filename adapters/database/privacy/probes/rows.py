@@ -105,7 +105,7 @@ class ProbeRows:
         return self._rows(", ".join(items), limit)
 
     def _text(self, value: str) -> str:
-        return f"substr({self._sql.text(value, self._probe.table.types[self._probe.column])}, 1, {_CHARS_MAX + 1})"
+        return self._sql.start(value, self._probe.table.types[self._probe.column], _CHARS_MAX + 1)
 
     def _rows(self, items: str, limit: int) -> str:
         probe = self._probe
@@ -131,4 +131,9 @@ def _is_worth_scanning(probe: Probe) -> bool:
 
 
 def _has_documents(rows: Sequence[Row]) -> bool:
-    return any(str(row[2]).startswith(("{", "[", "a:")) for row in rows)
+    return any(decoded(row[2]).startswith(("{", "[", "a:")) for row in rows)
+
+
+def decoded(value: str | bytes | None) -> str:
+    """Return a value of a row as text."""
+    return value.decode(errors="replace") if isinstance(value, bytes) else value or ""

@@ -12,16 +12,19 @@ from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.probes.conditions import is_fixed, row_condition
 from adapters.database.privacy.probes.indirect import probed_code, probed_statistics
 from adapters.database.privacy.probes.probe import ColumnName, Probe, SecretValue
-from adapters.database.privacy.probes.rows import ProbeRows
+from adapters.database.privacy.probes.rows import ProbeRows, decoded
 from adapters.database.privacy.probes.sql import ProbeSql
 from adapters.database.privacy.probes.statements import Inspected
 from adapters.database.privacy.probes.uses import Depth, Use, uses_of
 from adapters.database.privacy.query_rounds import QueryRounds
 from adapters.database.privacy.relations import Reached, StoredTable
+from adapters.database.privacy.secret_names import can_hold_secrets
+from adapters.database.privacy.settings_tables import name_columns
 from adapters.database.settings import Settings, quoted
 from adapters.database.statement.columns import Reference, references
 from adapters.database.statement.syntax import Node
 from adapters.database.verdicts import Verdicts
+from remit import CREDENTIAL_MASK
 
 _JUDGED_CHARS_MAX: Final = 10_000_000
 _ENTRY_CHARS: Final = 100
@@ -73,8 +76,8 @@ class ProbeSearch:
             may_be_copy = probe.table.is_view and (name in origins.sources or name not in origins.stored)
             masker = Masker(self._settings.unmasked_names, known, may_be_copy=may_be_copy)
             shown: dict[str, set[str]] = {}
-            for identity, setting, text in dict.fromkeys(tuple(map(_decoded, row[:3])) for row in probe.rows):
-                shown.setdefault(identity, set()).add(self._add_value(probe, masker, identity, setting, text))
+            for identity, setting, content in self._values(probe):
+                shown.setdefault(identity, set()).add(self._add_value(probe, masker, identity, setting, content))
             if probe.secrets:
                 is_unique = probe.has_all_rows or bool(probe.identity and not probe.table.is_view)
                 probe.is_ambiguous = not is_unique or any(len(shown[value.identity]) > 1 for value in probe.secrets)
@@ -83,14 +86,28 @@ class ProbeSearch:
                 self._add_pending(probe, replace(masker, may_be_copy=True), row)
         return len(self.holders) > earlier
 
+    def _values(self, probe: Probe) -> Iterator[tuple[str, str, str | bytes]]:
+        """Yield the identity, the setting's name and the content of each row that was read."""
+        type_name = probe.table.types[probe.column]
+        for identity, setting, text in dict.fromkeys(tuple(row[:3]) for row in probe.rows):
+            probe.hides_words |= self._sql.hides_words(decoded(text), type_name)
+            yield decoded(identity), decoded(setting), self._sql.content(text or "", type_name)
+
     def _add_pending(self, probe: Probe, masker: Masker, row: Mapping[str, object]) -> None:
         """An earlier call of a plan can bring a secret into the rows that the statement reaches."""
         setting, text = (row.get(name) for name in (probe.name_column, probe.column))
         if isinstance(text, str):
             self._add_value(probe, masker, "", setting if isinstance(setting, str) else "", text)
 
-    def _add_value(self, probe: Probe, masker: Masker, identity: str, setting: str, text: str) -> str:
-        masked = self._masked(masker, text, setting)
+    def _add_value(self, probe: Probe, masker: Masker, identity: str, setting: str, content: str | bytes) -> str:
+        """Bytes that are no text are judged as a read shows them, and have no part that could be kept."""
+        try:
+            text = content if isinstance(content, str) else content.decode()
+        except UnicodeDecodeError as error:
+            text = f"\\x{error.object.hex()}"
+            masked = text if self._masked(masker, text, setting) == text else CREDENTIAL_MASK
+        else:
+            masked = self._masked(masker, text, setting)
         probe.visible.append(masked)
         if masked != text:
             probe.secrets.append(SecretValue(identity, setting, text, masked))
@@ -167,14 +184,21 @@ class ProbeSearch:
 
     def _searched(self, table: StoredTable) -> list[str]:
         """Return the columns whose values may have masked secrets."""
-        pairs = table.name_columns(self._verdicts)
+        pairs = self._name_columns(table)
         included = set(map(str.lower, self._settings.include))
-        others = {name for name in table.texts if ".".join((*table.name, name)).lower() not in included}
-        wanted = pairs.keys() & set(table.texts) | others - {*pairs.values(), *table.keys}
+        holds_anything = not (self._sql.enforces_types or table.is_view)
+        texts = {name for name, type_name in table.types.items() if holds_anything or can_hold_secrets(type_name)}
+        others = {name for name in texts if ".".join((*table.name, name)).lower() not in included}
+        wanted = pairs.keys() & texts | others - {*pairs.values(), *table.keys}
         return [name for name in self._readable(table) if name in wanted]
 
+    def _name_columns(self, table: StoredTable) -> dict[str, str]:
+        """A read masks the value of a setting by its name, also if the value is binary."""
+        texts = [name for name in table.readable if can_hold_secrets(table.types[name])]
+        return name_columns(texts) | table.name_columns(self._verdicts)
+
     def _name_column(self, table: StoredTable, column: str) -> str:
-        name = table.name_columns(self._verdicts).get(column, "")
+        name = self._name_columns(table).get(column, "")
         return name if name and name in self._readable(table) else ""
 
     def _identity(self, probe: Probe) -> str:
@@ -191,7 +215,7 @@ class ProbeSearch:
         table = probe.table
         if probe.reference is None or inspected.trees is None:
             return ""
-        closed = {probe.column, *table.name_columns(self._verdicts)}
+        closed = {probe.column, *self._name_columns(table)}
         usable = {
             name.lower(): name
             for name in self._readable(table)
@@ -245,7 +269,3 @@ def _is_replaceable(node: Node) -> bool:
     """A subquery cannot follow ONLY, or have an index hint."""
     has_options = any(value for key, value in node.args.items() if key not in _TABLE_OPTIONS)
     return not has_options and all("start" in part.meta for part in node.parts)
-
-
-def _decoded(value: str | bytes | None) -> str:
-    return value.decode(errors="replace") if isinstance(value, bytes) else value or ""

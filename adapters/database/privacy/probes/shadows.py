@@ -5,7 +5,6 @@ Rows are named by their keys, so no secret becomes part of the query's text, whi
 
 # ruff: noqa: S608 (names are quoted, and values are escaped as literals)
 
-import json
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -87,7 +86,8 @@ def _must_hide_rows(probe: Probe) -> bool:
 
 def _escapes(probe: Probe) -> bool:
     """Whether rows that were not read are likely to have secrets that the coarse masks miss."""
-    return not probe.is_complete and any(_is_missed(value, probe) for value in probe.exposed_by(Depth.PROBED))
+    is_missed = (_is_missed(value, probe) for value in probe.exposed_by(Depth.PROBED))
+    return probe.is_unsearchable or (not probe.is_complete and any(is_missed))
 
 
 def _is_missed(value: SecretValue, probe: Probe) -> bool:
@@ -118,12 +118,8 @@ def _items(sql: ProbeSql, reference: Reference, probes: Sequence[Probe]) -> Iter
 def _masked_column(sql: ProbeSql, probe: Probe) -> str:
     column = quoted(probe.column)
     type_name = probe.table.types[probe.column]
-
-    def constant(text: str) -> str:
-        return sql.typed(sql.literal(_as_document(text) if type_name.lower().startswith("json") else text), type_name)
-
     cases = []
-    masked = {sql.literal(value.identity): constant(value.masked) for value in probe.secrets}
+    masked = {sql.literal(value.identity): sql.constant(value.masked, type_name) for value in probe.secrets}
     if masked:
         values = " ".join(f"WHEN {identity} THEN {value}" for identity, value in masked.items())
         identity = probe.identity or "''"
@@ -131,8 +127,8 @@ def _masked_column(sql: ProbeSql, probe: Probe) -> str:
     if not probe.is_complete:
         text = sql.text(column, type_name)
         if probe.name_column:
-            cases.append(f"WHEN {_is_secret_setting(sql, probe)} THEN {constant(CREDENTIAL_MASK)}")
-        cases.append(f"WHEN {sql.has_secret_parts(text)} THEN {sql.typed(sql.without_secret_parts(text), type_name)}")
+            cases.append(f"WHEN {_is_secret_setting(sql, probe)} THEN {sql.constant(CREDENTIAL_MASK, type_name)}")
+        cases.append(f"WHEN {sql.has_secret_parts(text)} THEN {sql.coarsely_masked(column, type_name)}")
     value = f"CASE {' '.join(cases)} ELSE {column} END" if cases else column
     return sql.like_column(f"CASE WHEN {probe.condition} THEN {value} END" if probe.condition else value, type_name)
 
@@ -144,12 +140,3 @@ def _is_secret_setting(sql: ProbeSql, probe: Probe) -> str:
     test = sql.is_secret_setting(name, sql.text(quoted(probe.column), types[probe.column]))
     readable = ", ".join(map(sql.literal, probe.table.settings.unmasked_names))
     return f"({test} AND {name} NOT IN ({readable}))" if readable else test
-
-
-def _as_document(text: str) -> str:
-    """A mask for a whole value or a bare number is not JSON."""
-    try:
-        json.loads(text)
-    except ValueError, RecursionError:
-        return json.dumps(CREDENTIAL_MASK)
-    return text
