@@ -9,6 +9,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import pairwise
 from typing import Final
 
 from adapters.database.privacy.credentials import Masker
@@ -20,7 +21,7 @@ from adapters.database.privacy.probes.sql import ProbeSql
 from adapters.database.privacy.probes.uses import Depth
 from adapters.database.settings import Settings, quoted
 from adapters.database.statement.columns import Reference
-from adapters.database.statement.text import Fragment, tokenize
+from adapters.database.statement.text import Fragment, Token, tokenize
 from remit import CREDENTIAL_MASK
 
 _DESCENDANTS: Final = re.compile(r"\s*\*")
@@ -64,9 +65,16 @@ def _edits(
         yield previous.start, end, f"SELECT * FROM{shadow}"
     else:
         yield start, end, shadow
+    if node.args.get("indexed") is False:  # SQLite's NOT INDEXED cannot follow a subquery, and changes no result
+        first, last = next(pair for pair in pairwise(text.tokens) if pair[0].start >= end and _is_not_indexed(*pair))
+        yield first.start, last.end, ""
     for column in (*reference.columns, *reference.rows):
         if column.args.get("db"):  # a subquery has no schema
             yield column.parts[0].meta["start"], column.args["table"].meta["start"], ""
+
+
+def _is_not_indexed(first: Token, second: Token) -> bool:
+    return first.kind == second.kind == "word" and (first.text, second.text) == ("not", "indexed")
 
 
 def _meets_masks(probe: Probe) -> bool:
@@ -123,7 +131,8 @@ def _masked_column(sql: ProbeSql, probe: Probe) -> str:
     if masked:
         values = " ".join(f"WHEN {identity} THEN {value}" for identity, value in masked.items())
         identity = probe.identity or "''"
-        cases.append(f"WHEN {identity} IN ({', '.join(masked)}) THEN CASE {identity} {values} END")
+        chosen = f"CASE {identity} {values} ELSE {column} END"  # MySQL converts the constants to the column's charset
+        cases.append(f"WHEN {identity} IN ({', '.join(masked)}) THEN {chosen}")
     if not probe.is_complete:
         text = sql.text(column, type_name)
         if probe.name_column:

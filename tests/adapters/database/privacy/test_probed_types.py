@@ -192,3 +192,16 @@ async def test_the_declared_type_of_a_sqlite_column_does_not_matter(lite):
         lite.sql(f"DROP TABLE IF EXISTS item; CREATE TABLE item (id integer PRIMARY KEY, data {type_name})")
         lite.sql(f"INSERT INTO item VALUES (1, 5), (2, '{DOCUMENT}'), (3, 'a' || char(0) || ' {OPTION}')")
         assert await rows_of(lite, "SELECT id FROM item WHERE instr(data, 'Dr7z')") == [], type_name
+
+
+async def test_a_masked_table_can_be_read_without_its_indexes(lite):
+    lite.sql(with_bytes(lite))
+    for table in ("item", "item AS i"):
+        assert await rows_of(lite, f"SELECT id FROM {table} NOT INDEXED WHERE instr(data, 'Dr7z')") == []
+
+
+async def test_a_mask_takes_the_character_set_of_its_column(my):
+    my.sql("CREATE TABLE item (id integer PRIMARY KEY, data text CHARACTER SET latin1)")
+    my.sql(f"INSERT INTO item VALUES (1, 'é'), (2, 'café {OPTION}')")
+    rows = await rows_of(my, "SELECT reverse(convert(data USING utf8mb4)) FROM item ORDER BY id")
+    assert rows == [["é"], [f"café --password={MASK}"[::-1]]]
