@@ -70,7 +70,8 @@ class Side:
 
     def compact(self):
         """PostgreSQL's estimates count the pages that plain SQL's writes have left, which depend on the secrets."""
-        tables = [*twin_data.DOCUMENT_TABLES, *twin_data.SETTINGS_TABLES, "person", "memo", '"Odd Name"']
+        tables = [*twin_data.DOCUMENT_TABLES, *twin_data.SETTINGS_TABLES, *twin_data.TYPED_TABLES]
+        tables += ["person", "memo", '"Odd Name"']
         self.connection.execute(f"VACUUM (FULL, ANALYZE) {', '.join(tables)}")
 
     def plainly(self, drawn):
@@ -185,6 +186,7 @@ async def require_masks_in_plain_reads(side):
         "SELECT config, headers, url FROM app WHERE id = 2",
         "SELECT config, headers, url FROM delivery WHERE id = 2",
         "SELECT option_value FROM options WHERE option_name = 'smtp_password'",
+        f"SELECT {', '.join(twin_data.typed_columns(dialect_of(side.db)))} FROM parcel WHERE id = 2",
     ):
         (row,) = (await query(side.client, sql))["rows"]
         assert all(CREDENTIAL_MASK in value for value in row), row

@@ -29,6 +29,8 @@ DOCUMENT_TABLES = {
 `event` have no secret.
 """
 SETTINGS_TABLES = {"options": 0, "site_options": SETTING_ROWS_MAX + 20}
+TYPED_TABLES = {"parcel": 0, "crate": ROWS_MAX + 20}
+"""Their columns have the types of `typed_columns`."""
 LAST_ID = 50_000
 """The rows after this ID follow the ordinary rows of a large table."""
 SETUP_OPTIONS = ("--mask", "person.email")
@@ -60,6 +62,43 @@ class Dialect:
 
     def concat(self, *values):
         return f"concat({', '.join(values)})" if self.is_mysql else f"({' || '.join(values)})"
+
+
+@dataclass(frozen=True)
+class TypedColumn:
+    """In `value`, `{}` stands for a pair such as `password=…` or a document. In `text`, it stands for the column."""
+
+    type: str
+    value: str
+    is_document: bool = False
+    text: str = "CAST({} AS text)"
+
+
+def typed_columns(dialect):
+    """Return the columns whose values are not plain text, by name."""
+    if dialect.name == "lite":
+        return {
+            "body": TypedColumn("blob", "CAST({} AS blob)", is_document=True),
+            "packet": TypedColumn("blob", "CAST(x'ff00' || {} AS blob)", text="hex({})"),
+            "misfit": TypedColumn("integer", "{}", is_document=True),
+        }
+    if dialect.is_mysql:
+        converted = "CONVERT({} USING utf8mb4)"
+        return {
+            "body": TypedColumn("blob", "{}", is_document=True, text=converted),
+            "packet": TypedColumn("varbinary(99)", "concat(x'ff00', {})", text="hex({})"),
+            "western": TypedColumn("text CHARACTER SET latin1", "concat('café ', {})", text=converted),
+        }
+    as_bytes = "convert_to({}, 'UTF8')"
+    return {
+        "body": TypedColumn("bytea", as_bytes, is_document=True, text="convert_from({}, 'UTF8')"),
+        "packet": TypedColumn("bytea", f"'\\xff00'::bytea || {as_bytes}", text="encode({}, 'escape')"),
+        "bodies": TypedColumn("bytea[]", f"ARRAY[{as_bytes}]", is_document=True, text="encode({}[1], 'escape')"),
+        "args": TypedColumn("text[]", "ARRAY['run', '--' || {}, 'fast']", text="array_to_string({}, ' ')"),
+        "configs": TypedColumn("jsonb[]", "ARRAY[{}::jsonb]", is_document=True),
+        "step": TypedColumn("step", "ROW(1, {}, 3)::step"),
+        "words": TypedColumn("tsvector", "{}::tsvector"),
+    }
 
 
 def secret(label, *, is_second=False):
@@ -99,6 +138,8 @@ def script(dialect, *, is_second):
             (LAST_ID + 2, "backup", _config(table, LAST_ID + 2, hidden), "n"),
         ]
         statements.append(_insert(table, sorted(rows)))
+    for table, ordinary in TYPED_TABLES.items():
+        statements += _typed_table(dialect, table, ordinary, hidden)
     people = [
         (key, name, f"{hidden('person', 'email', key)}@mail.example", hidden("person", "password", key), "none")
         for key, name in enumerate(("Ann", "Bob", "Cy"), 1)
@@ -123,6 +164,7 @@ def _tables(dialect):
         yield f"CREATE TABLE {table} (id integer{key}, {columns}){partitions if table == 'shard' else ''}"
     if dialect.name == "pg":
         yield "CREATE TABLE shard_rest PARTITION OF shard DEFAULT"
+        yield "CREATE TYPE step AS (place integer, line text, tries integer)"
     yield "CREATE TABLE app_copy (id integer PRIMARY KEY, name text, config json, headers json, url text, note text)"
     for table in SETTINGS_TABLES:
         columns = "option_name varchar(50) UNIQUE, option_value text, note text"
@@ -131,6 +173,19 @@ def _tables(dialect):
     columns = f"{dialect.quoted('Con Fig')} {document}, note text"
     yield f"CREATE TABLE {dialect.quoted('Odd Name')} (id integer PRIMARY KEY, {columns})"
     yield "CREATE TABLE memo (id integer PRIMARY KEY, body text)"
+
+
+def _typed_table(dialect, table, ordinary, hidden):
+    columns = typed_columns(dialect)
+    declared = ", ".join(f"{name} {column.type}" for name, column in columns.items())
+    yield f"CREATE TABLE {table} (id integer PRIMARY KEY, {declared}, note text)"
+    rows = []
+    for key in (*range(1, max(ordinary, 30) + 1), LAST_ID + 1, LAST_ID + 2):
+        name, word = ("password", hidden(table, "password", key)) if key in (2, 3) or key > LAST_ID else ("a", "b")
+        texts = {False: f"'{name}={word}'", True: f"'{json.dumps({'host': 'db.example', name: word})}'"}
+        values = ", ".join(column.value.format(texts[column.is_document]) for column in columns.values())
+        rows.append(f"({key}, {values}, 'none')")
+    yield f"INSERT INTO {table} VALUES {', '.join(rows)}"
 
 
 def _derived(dialect):
@@ -156,7 +211,7 @@ def _derived(dialect):
         yield f"CREATE FUNCTION option_of(integer) RETURNS text LANGUAGE plpgsql AS '{body}'"
         yield "ANALYZE"
     if dialect.is_mysql:  # InnoDB would count the rows some seconds later, and until then choose other plans
-        yield f"ANALYZE TABLE {', '.join([*DOCUMENT_TABLES, *SETTINGS_TABLES, 'person', 'memo'])}"
+        yield f"ANALYZE TABLE {', '.join([*DOCUMENT_TABLES, *SETTINGS_TABLES, *TYPED_TABLES, 'person', 'memo'])}"
 
 
 def _document_row(key):

@@ -9,7 +9,14 @@ import random
 from dataclasses import dataclass, replace
 
 from adapters.database.privacy.masks import PSEUDONYM
-from tests.adapters.database.privacy.twin_data import DOCUMENT_TABLES, LAST_ID, SETTINGS_TABLES, secret
+from tests.adapters.database.privacy.twin_data import (
+    DOCUMENT_TABLES,
+    LAST_ID,
+    SETTINGS_TABLES,
+    TYPED_TABLES,
+    secret,
+    typed_columns,
+)
 
 PG = ("pg",)
 LITE = ("lite",)
@@ -114,7 +121,7 @@ class _Drawing:
     def statement(self):
         flow = self.source()
         if (
-            flow.source == self.table
+            flow.source == flow.row == self.table
             and not self.is_harmless
             and self.chance.random() < (0.35 if self.is_write else 0.15)
         ):
@@ -156,9 +163,9 @@ class _Drawing:
 
     def source(self):
         tables = {"app": 40, "options": 20, "event": 6, "delivery": 6, "site_options": 1, "person": 8, "Odd Name": 4}
-        tables |= {"job": 4, "shard": 3, "archive": 2, "hook": 4}
+        tables |= {"job": 4, "shard": 3, "archive": 2, "hook": 4, "parcel": 20, "crate": 5}
         (table,) = self.chance.choices(list(tables), list(tables.values()))
-        self.is_large = bool((DOCUMENT_TABLES | SETTINGS_TABLES).get(table))
+        self.is_large = bool((DOCUMENT_TABLES | SETTINGS_TABLES | TYPED_TABLES).get(table))
         self.features.add(f"table: {table}")
         key = self.chance.choice((LAST_ID + 1, LAST_ID + 2) if self.is_large else (2, 3))
         column, path, label, conditions = self.subject(table, key)
@@ -188,15 +195,35 @@ class _Drawing:
         conditions = conditions or self.one("rows", rows)
         is_text = column not in ("config", "headers", self.quoted("Con Fig")) or self.dialect.name == "lite"
         flow = Flow(self.table, "id", column, path, conditions, row=self.table, is_text=is_text)
+        if table in TYPED_TABLES:
+            return self.typed_source(flow)
         if self.dialect.name == "pg" and not self.is_harmless and table != "person" and self.chance.random() < 0.07:
             return self.indirect_source(flow)
         return flow if self.chance.random() < 0.55 else self.respelled_table(flow, table)
+
+    def typed_source(self, flow):
+        """Convert the value to text, as a statement about that type would."""
+        column = typed_columns(self.dialect)[flow.value]
+        if not self.is_harmless and self.chance.random() < 0.25:
+            self.features.add("source: unconverted value")
+            return replace(flow, is_text=False)
+        text = column.text.format(flow.value)
+        if self.is_harmless and not flow.path:
+            text = f"substr({text}, 1, 3)"
+        return replace(flow, value=text, row="")
 
     def subject(self, table, key):
         """Return the column, the member, the label of its secret, and the conditions that choose its rows."""
         if table == "person":
             harmless = {"ordinary column": ("name", (), "", ())}
             secrets = {"pseudonym": ("email", (), "email", ()), "left-out column": ("password", (), "password", ())}
+        elif table in TYPED_TABLES:
+            columns = typed_columns(self.dialect)
+            secrets = {f"column {name}": (name, (), "password", ()) for name in columns}
+            # Bytes that are no text are masked as a whole, so only the other rows are harmless.
+            harmless = {f"start of {name}": (name, (), "", ()) for name in columns if name not in ("packet", "bodies")}
+            harmless["ordinary bytes"] = ("packet", (), "", ("id IN (1, 4)",))
+            harmless["ordinary member of bytes"] = ("body", ("host",), "", ())
         elif table in SETTINGS_TABLES:
             whole, document = ("payment_api_key", "backup") if key > LAST_ID else ("smtp_password", "mail")
             of_document = (f"option_name = '{document}'",)
