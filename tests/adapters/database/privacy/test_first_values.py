@@ -144,7 +144,8 @@ async def test_a_pickle_with_a_password_is_masked(db):
         db.sql(f"INSERT INTO xcom VALUES ({number}, {literal})")
     client = db.connect(mask_credentials=True)
     for item in ("value", "encode(value, 'escape')" if db.is_postgresql else "hex(value)"):
-        assert [MASK in text for (text,) in await read(client, f"SELECT {item} FROM xcom ORDER BY id")] == [True, False]
+        mask = MASK.encode().hex().upper() if item == "hex(value)" else MASK  # a function sees the mask
+        assert [mask in text for (text,) in await read(client, f"SELECT {item} FROM xcom ORDER BY id")] == [True, False]
 
 
 @on_all_databases
