@@ -37,6 +37,10 @@ class PostgresqlProbeSql(ProbeSql):
         head = f"substr({column}, 1, {chars_max})" if type_name == "bytea" else column
         return super().start(head, type_name, chars_max)
 
+    def stored_size(self, column: str, type_name: str) -> str:
+        """PostgreSQL knows the size of a file without reading it."""
+        return f"coalesce(octet_length({column}), 0)" if type_name == "bytea" else ""
+
     def content(self, text: str | bytes, type_name: str) -> str | bytes:
         """Python has the same escape sequences. The end of a value that was cut is ignored."""
         return codecs.decode(text, "unicode_escape", "ignore").encode("latin-1") if type_name == "bytea" else text

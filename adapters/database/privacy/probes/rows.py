@@ -36,9 +36,9 @@ class ProbeRows:
         `scan_limits` remembers the large columns, so that their scan can travel with the first query.
         """
         probe = self._probe
-        if probe.condition and self._rounds.has_failed(self._query(self._source(self._rows_max + 1))):
+        if probe.condition and self._rounds.has_failed(self._query(self._first_rows())):
             probe.condition = ""
-        source = self._source(self._rows_max + 1)
+        source = self._first_rows()
         is_waiting = self._rounds.rows(self._query(source)) is None
         probe.has_all_rows = self._add(source)
         probe.is_complete = probe.has_all_rows
@@ -56,12 +56,14 @@ class ProbeRows:
         probe = self._probe
         sql = self._sql
         members = self._members()
-        source = self._source(limit)
+        source = self._source(limit, self._text(quoted(probe.column)))
         counted = self._rounds.rows(f"SELECT count(*) FROM ({self._rows('1', limit + 1)}) AS head")
         hints = [sql.has_hint("c1")] if probe.name_column else []
         if members:  # only the documents that pass are converted to text
             tests = (sql.has_hint(f"m{index}") for index in range(len(members)))
-            is_read = self._add(self._source(limit, members), *tests, *hints, text=self._text("c2"))
+            is_read = self._add(
+                self._source(limit, quoted(probe.column), members), *tests, *hints, text=self._text("c2")
+            )
         else:
             is_read = self._add(source, sql.has_hint("c2"), *hints)
         if not is_read and (probe.is_suspect or any(use.path for use in probe.uses) or _has_documents(probe.rows)):
@@ -91,14 +93,21 @@ class ProbeRows:
         type_name = probe.table.types[probe.column]
         return [self._sql.member(column, type_name, path) for path in sorted({use.path for use in uses})]
 
-    def _source(self, limit: int, members: Sequence[str] = ()) -> str:
-        """Return the query for the first reachable rows, each with its identity, its setting's name and its text.
+    def _first_rows(self) -> str:
+        """Do not convert the files that `_query` will drop for their size."""
+        column = quoted(self._probe.column)
+        value = self._text(column)
+        if size := self._sql.stored_size(column, self._probe.table.types[self._probe.column]):
+            value = f"CASE WHEN sum({size}) OVER (ROWS UNBOUNDED PRECEDING) - {size} <= {_CHARS_MAX} THEN {value} END"
+        return self._source(self._rows_max + 1, value)
 
-        With `members`, a row has the value itself in place of its text, and then the texts of those.
+    def _source(self, limit: int, value: str, members: Sequence[str] = ()) -> str:
+        """Return the query for the first reachable rows, each with its identity, its setting's name and `value`.
+
+        The texts of the `members` follow.
         """
         probe = self._probe
         types = probe.table.types
-        value = quoted(probe.column) if members else self._text(quoted(probe.column))
         name = self._sql.text(quoted(probe.name_column), types[probe.name_column]) if probe.name_column else "''"
         items = [f"{probe.identity or "''"} AS c0", f"{name} AS c1", f"{value} AS c2"]
         items += (f"{member} AS m{index}" for index, member in enumerate(members))

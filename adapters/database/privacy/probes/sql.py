@@ -46,6 +46,10 @@ class ProbeSql(Part):
         """Return the start of `text`."""
         return f"substr({self.text(column, type_name)}, 1, {chars_max})"
 
+    def stored_size(self, column: str, type_name: str) -> str:
+        """Return a lower bound for the length of `text`, if converting the value takes much longer. Otherwise ''."""
+        return ""
+
     def content(self, text: str | bytes, type_name: str) -> str | bytes:
         """Convert a result of `text`. A binary value becomes exactly its bytes."""
         return text
