@@ -79,7 +79,8 @@ class ProbeSearch:
             for identity, setting, content in self._values(probe):
                 shown.setdefault(identity, set()).add(self._add_value(probe, masker, identity, setting, content))
             if probe.secrets:
-                is_unique = probe.has_all_rows or bool(probe.identity and not probe.table.is_view)
+                has_key = not probe.table.is_view and probe.table.keys.get(probe.column) != "primary"
+                is_unique = probe.has_all_rows or bool(probe.identity and has_key)
                 probe.is_ambiguous = not is_unique or any(len(shown[value.identity]) > 1 for value in probe.secrets)
                 self.holders.add(probe.name)
             for row in inspected.pending.get(quoted(*probe.table.name), {}).values():
@@ -160,6 +161,9 @@ class ProbeSearch:
             name_column = self._name_column(table, column)
             if name_column and not inspected.is_write and not _has_names(reference, name_column):
                 uses = {replace(use, depth=Depth.WHOLE) if use.depth is Depth.SHOWN else use for use in uses}
+            if column in table.keys and column not in self._name_columns(table):
+                # Joins need the real values of a key, and its index shows their order.
+                uses = {use for use in uses if use.depth is Depth.PROBED or use.replacements}
             if uses:
                 yield Probe(table, column, uses, reference, can_shadow, name_column)
 
@@ -189,7 +193,8 @@ class ProbeSearch:
         holds_anything = not (self._sql.enforces_types or table.is_view)
         texts = {name for name, type_name in table.types.items() if holds_anything or can_hold_secrets(type_name)}
         others = {name for name in texts if ".".join((*table.name, name)).lower() not in included}
-        wanted = pairs.keys() & texts | others - {*pairs.values(), *table.keys}
+        plain_keys = {name for name in table.keys if not can_hold_secrets(table.types[name])}
+        wanted = pairs.keys() & texts | others - {*pairs.values(), *plain_keys}
         return [name for name in self._readable(table) if name in wanted]
 
     def _name_columns(self, table: StoredTable) -> dict[str, str]:

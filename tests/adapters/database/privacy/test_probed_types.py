@@ -205,3 +205,31 @@ async def test_a_mask_takes_the_character_set_of_its_column(my):
     my.sql(f"INSERT INTO item VALUES (1, 'é'), (2, 'café {OPTION}')")
     rows = await rows_of(my, "SELECT reverse(convert(data USING utf8mb4)) FROM item ORDER BY id")
     assert rows == [["é"], [f"café --password={MASK}"[::-1]]]
+
+
+@on_all_databases
+async def test_a_function_cannot_look_into_a_secret_in_a_key(db):
+    urls = [f"https://a.example/?token={SECRET}", *(f"https://a.example/{page}" for page in range(30))]
+    db.sql(f"CREATE TABLE page (url varchar(99) PRIMARY KEY); INSERT INTO page VALUES ('{"'), ('".join(urls)}')")
+    error = await refusal(db.connect(mask_credentials=True), "SELECT count(*) FROM page WHERE url LIKE '%Dr7z%'")
+    assert error.code == "masked_value"
+    assert await rows_of(db, "SELECT count(*) FROM page a JOIN page b ON a.url = b.url") == [["31"]]
+
+
+@pytest.mark.services
+async def test_a_secret_after_long_files_is_masked(pg):
+    pg.sql(with_bytes(pg, {}))
+    pg.sql(f"""
+        INSERT INTO item SELECT i, convert_to(repeat('a b ', 100000), 'UTF8'), '' FROM generate_series(40, 45) i;
+        INSERT INTO item VALUES (50, {binary(pg, BYTES[3])}, '')
+    """)
+    assert await rows_of(pg, "SELECT id FROM item WHERE data LIKE '%Dr7z%'") == []
+
+
+async def test_a_part_of_a_key_does_not_name_the_row_with_a_secret(lite, monkeypatch):
+    monkeypatch.setattr(probe_rows, "ROWS_MAX", 2)
+    rows = [f"(1, 'https://a:{SECRET}@a.example')", *(f"(2, 'p{page}')" for page in range(30))]
+    lite.sql("CREATE TABLE page (site integer, url text, PRIMARY KEY (site, url))")
+    lite.sql(f"INSERT INTO page VALUES {', '.join(rows)}, (1, 'p')")
+    error = await refusal(lite.connect(mask_credentials=True), "SELECT count(*) FROM page WHERE url LIKE 'p%'")
+    assert error.code == "masked_value"
