@@ -142,12 +142,12 @@ class ProbeSearch:
                     yield Probe(table, column, [_UNKNOWN_USE], None, can_shadow=False, name_column=name_column)
 
         def columns_of(node: Node) -> Collection[str]:
-            table = _table_of(node, tables)
+            table = table_of(node, tables)
             return [*table.columns, *self._sql.system_columns] if table else ()
 
         for tree in trees or ():
             for reference in references(tree, columns_of, self._settings.kind):
-                own = _table_of(reference.node, tables)
+                own = table_of(reference.node, tables)
                 assert own is not None
                 yield from self._probes_at(reference, own, inspected)
 
@@ -255,7 +255,7 @@ def _has_names(reference: Reference, name_column: str) -> bool:
     return is_shown or any(row.is_star for row in reference.rows) or is_fixed(reference, name_column)
 
 
-def _table_of(node: Node, tables: Sequence[StoredTable]) -> StoredTable | None:
+def table_of(node: Node, tables: Sequence[StoredTable]) -> StoredTable | None:
     """Prefer the spelling that the database takes, where names differ only in case."""
     if not isinstance(node.this, exp.Identifier):
         return None
