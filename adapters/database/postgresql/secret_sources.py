@@ -17,7 +17,9 @@ SELECT n.nspname, c.relname, attname,
   CASE WHEN c.relkind = 'v' THEN 'view' WHEN attinhcount > 0 THEN 'inherited' ELSE (
     SELECT coalesce(max(CASE WHEN contype = 'p' AND NOT c.relrowsecurity THEN 'primary' ELSE 'foreign' END), '')
     FROM pg_constraint WHERE conrelid = c.oid AND contype IN ('p', 'f') AND attnum = ANY (conkey)) END,
-  attnum, pg_table_is_visible(c.oid)
+  attnum, pg_table_is_visible(c.oid),
+  CASE WHEN attgenerated = '' THEN '' ELSE (
+    SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = c.oid AND adnum = attnum) END
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 JOIN pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped
 WHERE c.relkind IN ('r', 'p', 'm', 'v') AND {USER_SCHEMAS}
@@ -36,14 +38,19 @@ Running SQL is never immutable or safe in a parallel worker, and only these type
 _NAMED: Final = f"""{_TABLES} AND c.relname = {{names}}
 UNION ALL
 SELECT n.nspname, relname, NULL, coalesce(pg_get_viewdef(c.oid),
-  (SELECT string_agg('TABLE ' || inhparent::regclass, ' ') FROM pg_inherits WHERE inhrelid = c.oid)), '', 0, true
+  (SELECT string_agg('TABLE ' || inhparent::regclass, ' ') FROM pg_inherits WHERE inhrelid = c.oid)), '', 0, true,
+  CASE WHEN relkind IN ('v', 'm') THEN 'query' ELSE '' END
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 WHERE (relkind IN ('v', 'm') OR EXISTS (SELECT FROM pg_inherits WHERE inhrelid = c.oid))
   AND {USER_SCHEMAS} AND relname = {{names}}
 UNION ALL
-SELECT n.nspname, proname, NULL, CASE WHEN NOT ({READS_ANY_TABLE}) THEN pg_get_functiondef(p.oid) END, '', 0, true
+SELECT n.nspname, proname, NULL, CASE WHEN NOT ({READS_ANY_TABLE}) THEN pg_get_functiondef(p.oid) END, '', 0, true, ''
 FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
 WHERE prokind = 'f' AND (({USER_SCHEMAS}) OR {READS_ANY_TABLE}) AND proname = {{names}}
+"""
+_MATERIALIZED: Final = f"""
+SELECT n.nspname, relname, NULL, pg_get_viewdef(c.oid), '', 0, true, 'query'
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'm' AND {USER_SCHEMAS}
 """
 _DEFINERS: Final = f"""
 SELECT DISTINCT n.nspname::text, proname::text FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
@@ -67,6 +74,6 @@ class PostgresqlSecretSources(SecretSources):
     def relations(self, settings: Settings, names: Collection[str] | None) -> str:
         """Return the query that describes whatever has one of these names, or else all tables."""
         if names is None:
-            return f"{_TABLES} AND NOT c.relispartition AND c.relkind <> 'v'"
+            return f"{_TABLES} AND NOT c.relispartition AND c.relkind <> 'v' UNION ALL {_MATERIALIZED}"
         # The subquery keeps the planner from scanning a whole catalog when there are many names.
         return _NAMED.format(names=f"ANY (ARRAY(SELECT unnest(ARRAY[{', '.join(map(literal, names))}]::name[])))")

@@ -56,4 +56,5 @@ def _secret_column(source: RowSource, screened: Screened, test: Fragment) -> str
     name = (table.schema, table.name, column.name)
     # What the operator chose to leave out stays closed to conditions too.
     was_found_by_setup = settings.leaves_out(*name) and not settings.reason_for(*name).startswith("chosen")
-    return column.name if settings.allows(*name) and (column.is_unreviewed or was_found_by_setup) else ""
+    is_unreviewed = column.is_unreviewed and not column.is_generated  # the search for probes judges a generated one
+    return column.name if settings.allows(*name) and (is_unreviewed or was_found_by_setup) else ""

@@ -1,6 +1,6 @@
 """What the search before a statement has learned about where its values can come from."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -20,6 +20,7 @@ class Origins:
         sources: Those in which secrets were found.
         changed_sources: The columns in which the rows that it changes have secrets.
         unjudged: The columns that it uses and whose values must be judged one by one, as no sample cleared them.
+        clear_generated: The generated columns that are shown to have no part of a secret, by their exact full names.
         is_opaque: It uses a view whose tables Remit cannot tell or cannot read.
         is_undo: The values are restored, and not computed.
     """
@@ -30,6 +31,7 @@ class Origins:
     changed_sources: set[str] = field(default_factory=set)
     unjudged: Sequence[SampledColumn] = ()
     settings_tables: Sequence[SettingsTable] = ()
+    clear_generated: Collection[tuple[str, str, str]] = ()
     is_opaque: bool = False
     is_undo: bool = False
 

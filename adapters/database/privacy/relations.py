@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import ClassVar, Final
 
-from adapters.database.connection.session import Row
+from adapters.database.connection.session import Row, Session
 from adapters.database.parts import Part
 from adapters.database.privacy.column_types import TableName
 from adapters.database.privacy.column_values import SampledColumn
@@ -48,8 +48,21 @@ class SecretSources(Part):
 
         Its rows are like those of `SampleSql.columns`, followed by the column's position, and by `t` if the table needs
         no schema before its name. A view's column can have `view` as its key. A row without a column has the code of a
-        view or a function in place of the type, or NULL if that cannot be read.
+        view or a function in place of the type, or NULL if that cannot be read. The last value is the code of a
+        generated column, `query` in the row with a view's code, and otherwise empty.
         """
+
+    async def hidden_views(self, session: Session) -> dict[TableName, str]:
+        """Return the code of the views for which `relations` has none, as far as there is another way to read it."""
+        return {}
+
+    def view_query(self, code: str) -> str:
+        """Return the query in a view's code."""
+        return code
+
+    def generation(self, code: str, column: str) -> str:
+        """Return the expression in a generated column's code."""
+        return code
 
 
 @dataclass
@@ -89,6 +102,11 @@ class StoredTable:
         return {row[2]: row[3] for row in self.rows}
 
     @cached_property
+    def generated(self) -> dict[str, str]:
+        """The code of each generated column."""
+        return {row[2]: row[7] for row in self.rows if row[7]}
+
+    @cached_property
     def readable(self) -> list[str]:
         """The columns that neither the settings nor their names keep from agents."""
         names = ((*self.name, column) for column in self.types)
@@ -125,6 +143,7 @@ class Reached:
     """A statement with the code that it uses, the tables and views that those name, and the others that it may reach.
 
     `code` has that of the views and functions, by their names in lower case. It is blank if it cannot be read.
+    `view_code` has the same for each view, also a materialized one, and `other_views` the views that it may reach.
     """
 
     reach: Reach
@@ -132,6 +151,8 @@ class Reached:
     others: list[StoredTable]
     views: list[StoredTable]
     code: dict[str, str]
+    view_code: dict[TableName, str]
+    other_views: list[StoredTable]
 
 
 class Relations:
@@ -170,12 +191,14 @@ class Relations:
             if not row[2]:
                 code[row[1].lower()] += f"{row[3] or ''}\n"
         if not reach.is_unknown:
-            return Reached(reach, named, [], views, code)
+            return Reached(reach, named, [], views, code, _view_code(found), [])
         if (rows := rounds.rows(self._sources.relations(self._settings, None), is_required=True)) is not None:
             self._all_tables = rows
         known = {table.name for table in named}
         others = self._stored(row for row in self._all_tables if row[:2] not in known)
-        return Reached(reach, named, [table for table in others if not table.is_view], views, code)
+        other_tables = [table for table in others if not table.is_view]
+        other_views = [table for table in others if table.is_view]
+        return Reached(reach, named, other_tables, views, code, _view_code([*self._all_tables, *found]), other_views)
 
     def tables(self, rounds: QueryRounds, names: Collection[str]) -> list[StoredTable] | None:
         """Return the tables with these names, or None until the next round."""
@@ -213,3 +236,7 @@ class Relations:
             if name not in self._tables or self._tables[name].rows != columns:
                 self._tables[name] = StoredTable(self._settings, name, columns, name in views)
         return [self._tables[name] for name in grouped]
+
+
+def _view_code(rows: Iterable[Row]) -> dict[TableName, str]:
+    return {(row[0], row[1]): row[3] or "" for row in rows if not row[2] and row[7]}

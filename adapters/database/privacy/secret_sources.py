@@ -19,6 +19,7 @@ from adapters.database.privacy.definers import refuse_definers
 from adapters.database.privacy.first_values import FirstValues
 from adapters.database.privacy.known_secrets import KnownSecrets
 from adapters.database.privacy.origins import Origins
+from adapters.database.privacy.probes.derived import Derived, DerivedSearch, clear_generated, refuse_derived
 from adapters.database.privacy.probes.indirect import refuse_indirect_probes
 from adapters.database.privacy.probes.probe import Probe
 from adapters.database.privacy.probes.rows import ROWS_MAX, SETTING_ROWS_MAX
@@ -55,6 +56,7 @@ class SecretFinder:
         self._relations = Relations(settings, self._sources)
         self._first_values = FirstValues(settings, verdicts)
         self._probes = ProbeSearch(settings, verdicts)
+        self._derived = DerivedSearch(settings, verdicts, self._probes.holders)
         self._settings_names = {entry.rpartition("=")[0].rpartition(".")[0] for entry in settings.settings_tables}
         self._settings_tables: list[StoredTable] = []
         self._described_at = -_REFRESH_S
@@ -88,6 +90,7 @@ class SecretFinder:
             inspected = None
         if inspected and len(sql) > _INLINE_SQL_CHARS_MAX:
             await asyncio.to_thread(lambda: inspected.names)  # parsing it here would hold up other agents
+        hidden_views: dict[TableName, str] | None = None
         for _ in range(_ROUNDS_MAX):
             reached = self._relations.reached(rounds, sql, described, inspected.names if inspected else ())
             origins = self._origins(reached, self._judge_columns(rounds, reached, now))
@@ -97,18 +100,38 @@ class SecretFinder:
                     secrets = self._search(rounds, reached, origins)
                 self._refresh_settings(rounds, now)
             probes = self._probes.request(rounds, reached, inspected, holders) if inspected else []
+            derived = self._derived.trace(rounds, reached, inspected, hidden_views)
             definers = rounds.rows(definers_query, is_required=True) if definers_query else None
             if await rounds.fetch():
+                continue
+            if inspected and hidden_views is None and not all(reached.view_code.values()):
+                hidden_views = await self._sources.hidden_views(session)
                 continue
             refuse_definers(self.settings, reached, definers or ())
             known.add(secrets)
             known.origins = origins
             if inspected and self._probes.judge(probes, known, inspected):
                 continue
-            if inspected:
-                refuse_indirect_probes(inspected, reached, self._probes.holders)
+            if self._derived.judge_sources(derived, known, inspected):
+                continue
+            self._conclude(inspected, reached, probes, derived, origins)
             return probes
         raise Unavailable(message="Too many tables could not be searched for secrets.")
+
+    def _conclude(
+        self,
+        inspected: Inspected | None,
+        reached: Reached,
+        probes: Sequence[Probe],
+        derived: Sequence[Derived],
+        origins: Origins,
+    ) -> None:
+        """Refuse what no shadow can mask, and note which generated columns the rows of a write may show."""
+        refuse_derived(derived)
+        if inspected:
+            refuse_indirect_probes(inspected, reached, self._probes.holders)
+        if inspected is None or inspected.is_write:
+            origins.clear_generated = clear_generated(reached, derived, probes)
 
     def _judge_columns(self, rounds: QueryRounds, reached: Reached, now: float) -> list[SampledColumn]:
         """Return the columns that may have secrets which the statement can return."""

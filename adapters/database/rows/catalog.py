@@ -52,7 +52,8 @@ class Column:
         denied: Which of `insert` and `update` the writer may not do to it.
         closed_schemas: The schemas of its type on which the writer has no USAGE.
         is_masked: It is left out, but approvers see its values.
-        is_unreviewed: It looks secret and setup has not seen it, so its stored values are shown to nobody.
+        is_unreviewed: It looks secret and setup has not seen it, or it may be generated from a secret. Its stored
+            values are shown to nobody.
         on_update: The expression that the database stores whenever another column changes.
         collation: Its collation, where a value must name it to be compared as the column is.
         key_collation: The SQL name of the collation by which foreign keys to it are compared, if they must name it.
@@ -382,6 +383,8 @@ def _with_privacy(table: Table, session: Session, known: KnownSecrets) -> Table:
     """Return the table with its masker, and with `is_masked` and `is_unreviewed` set in its columns."""
     settings = session.settings
     types = {name: column.base for name, column in table.columns.items()}
+    may_have_secrets = settings.mask_credentials and any(map(can_hold_text, types.values()))
+    clear = known.origins.clear_generated
     columns = {}
     for name, column in table.columns.items():
         place = (table.schema, table.name, name)
@@ -389,6 +392,7 @@ def _with_privacy(table: Table, session: Session, known: KnownSecrets) -> Table:
         can_be_secret = not column.is_hidden and (column.is_text or is_document)
         is_unreviewed = can_be_secret and is_unreviewed_secret(settings, place, types)
         is_unreviewed |= place in session.verdicts.secret and not column.is_hidden
+        is_unreviewed |= may_have_secrets and column.is_generated and not column.is_hidden and place not in clear
         columns[name] = replace(column, is_masked=settings.masks(*place), is_unreviewed=is_unreviewed)
     masker = Masker(settings.unmasked_names, known) if settings.mask_credentials else None
     recognized = session.verdicts.name_columns.get((table.schema, table.name), {})

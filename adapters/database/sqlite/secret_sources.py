@@ -6,11 +6,14 @@ from typing import Final
 from adapters.database.privacy.relations import SecretSources
 from adapters.database.settings import Settings, literal
 from adapters.database.sqlite.column_types import SQLITE_COLUMNS
+from adapters.database.statement.text import tokenize
 
-_TABLES: Final = SQLITE_COLUMNS.replace("\nFROM sqlite_master", ", c.cid, 't' FROM sqlite_master")
-_VIEWS: Final = "SELECT 'main', m.name, NULL, m.sql, '', 0, 't' FROM sqlite_master m WHERE m.type = 'view'"
+_TABLES: Final = SQLITE_COLUMNS.replace(
+    "\nFROM sqlite_master", ", c.cid, 't', CASE WHEN c.hidden > 1 THEN m.sql ELSE '' END FROM sqlite_master"
+)
+_VIEWS: Final = "SELECT 'main', m.name, NULL, m.sql, '', 0, 't', 'query' FROM sqlite_master m WHERE m.type = 'view'"
 _VIEW_COLUMNS: Final = """
-SELECT 'main', m.name, c.name, c.type, 'view', c.cid, 't' FROM sqlite_master m, pragma_table_xinfo(m.name) c
+SELECT 'main', m.name, c.name, c.type, 'view', c.cid, 't', '' FROM sqlite_master m, pragma_table_xinfo(m.name) c
 WHERE m.type = 'view'
 """
 
@@ -24,3 +27,17 @@ class SqliteSecretSources(SecretSources):
             return _TABLES
         is_named = f"m.name COLLATE NOCASE IN ({', '.join(map(literal, names))})"
         return " UNION ALL ".join(f"{query} AND {is_named}" for query in (_TABLES, _VIEWS, _VIEW_COLUMNS))
+
+    def view_query(self, code: str) -> str:
+        """Take the query out of CREATE VIEW."""
+        text = tokenize(code, "sqlite")
+        return str(text[text.find("as") + 1 :])
+
+    def generation(self, code: str, column: str) -> str:
+        """Take the expression out of CREATE TABLE."""
+        text = tokenize(code, "sqlite")
+        for definition in text[text.find("(") + 1 : text.find(")")].split():
+            if definition.tokens[0].text.lower() == column.lower():
+                rest = definition[definition.find("as") + 1 :]
+                return str(rest[: rest.find(")") + 1])
+        return ""

@@ -1,6 +1,6 @@
 """Refuses a probe of what PostgreSQL's functions and statistics return, because no shadow can mask their tables."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Final
 
 from sqlglot import exp
@@ -10,7 +10,7 @@ from adapters.database.privacy.probes.probe import ColumnName
 from adapters.database.privacy.probes.refusals import MASKED_VALUE
 from adapters.database.privacy.probes.statements import Inspected
 from adapters.database.privacy.probes.uses import Depth, Use, UseReader, uses_of
-from adapters.database.privacy.relations import Reached
+from adapters.database.privacy.relations import Reached, StoredTable
 from adapters.database.privacy.statement_reach import Reach
 from adapters.database.statement.columns import Reference, references
 from adapters.database.statement.syntax import Node, conjuncts, parse
@@ -57,6 +57,11 @@ def probed_code(inspected: Inspected, reached: Reached) -> dict[str, Reach]:
         if reached.code[name].strip()
         and (calls is None or _is_probed(use for call in calls for use in _uses_of_call(inspected, call)))
     }
+
+
+def called_code(inspected: Inspected, reached: Reached) -> list[Reach]:
+    """Return the code of the application's functions that the statements call, however they use the results."""
+    return [_with_code(reached, reached.code[name]) for name, _ in _function_calls(inspected, reached)]
 
 
 def _function_calls(inspected: Inspected, reached: Reached) -> Iterator[tuple[str, list[Node] | None]]:
@@ -141,6 +146,16 @@ def _uses_of_call(inspected: Inspected, call: Node) -> Iterator[Use]:
 
 def probed_statistics(inspected: Inspected, reached: Reached) -> set[str]:
     """Return the names of the tables whose values in the statistics are not shown to be used plainly."""
+    return _statistics(inspected, reached, _is_probed)
+
+
+def tables_in_statistics(inspected: Inspected, reached: Reached) -> list[StoredTable]:
+    """Return the tables whose values in the statistics are used in any way."""
+    names = _statistics(inspected, reached, any)
+    return [table for table in (*reached.named, *reached.others) if names & {_ANY_TABLE, table.name[1]}]
+
+
+def _statistics(inspected: Inspected, reached: Reached, counts: Callable[[Iterable[Use]], bool]) -> set[str]:
     if not reached.reach.is_unknown:
         return set()
 
@@ -157,7 +172,7 @@ def probed_statistics(inspected: Inspected, reached: Reached) -> set[str]:
     return {
         _described_table(reference)
         for reference in found
-        if _is_probed(use for name in _STATISTICS for use in uses_of(trees, reference, name))
+        if counts(use for name in _STATISTICS for use in uses_of(trees, reference, name))
     }
 
 
