@@ -13,7 +13,9 @@ from typing import Final, NamedTuple
 from sqlglot import exp
 
 from adapters.database.privacy.column_types import TableName
-from adapters.database.privacy.definitions import (
+from adapters.database.privacy.known_secrets import KnownSecrets
+from adapters.database.privacy.probes.conditions import row_condition
+from adapters.database.privacy.probes.definitions import (
     add_probe,
     drop_items,
     keeps_rows_apart,
@@ -21,8 +23,6 @@ from adapters.database.privacy.definitions import (
     parsed,
     uses_in_view,
 )
-from adapters.database.privacy.known_secrets import KnownSecrets
-from adapters.database.privacy.probes.conditions import row_condition
 from adapters.database.privacy.probes.indirect import called_code, probed_code, tables_in_statistics
 from adapters.database.privacy.probes.probe import ColumnName, Probe
 from adapters.database.privacy.probes.refusals import MASKED_VALUE

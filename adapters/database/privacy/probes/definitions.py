@@ -75,10 +75,11 @@ def add_probe(item: Node, path: Path) -> None:
 def _is_unread(item: Node) -> bool:
     """SQLite numbers the columns that share a name, and the servers invent one for an expression."""
     name = item.alias_or_name.lower()
+    select = item.parent
     if item.is_star or not isinstance(item, exp.Alias | exp.Column):
         return False
-    is_shared = sum(each.is_star or each.alias_or_name.lower() == name for each in item.parent.expressions) > 1
-    return not is_shared and all(each.parent_select is item.parent for each in _readers(item.root(), name))
+    is_shared = sum(each.is_star or each.alias_or_name.lower() == name for each in select.expressions) > 1
+    return not is_shared and all(each.parent_select is select for each in _readers(item.root(), name))
 
 
 def _decides_rows(item: Node) -> bool:
@@ -125,7 +126,7 @@ def _followed(starts: Collection[Node], reference: Reference, column: str) -> It
             yield from reader.of_row(node, column) if is_row else reader.of_value(node)
             continue
         pending += ((each, item.alias.lower()) for each in _alias_uses(item))
-        query = item.parent
+        query: Node = item.parent
         while isinstance(query.parent, exp.Subquery | exp.SetOperation):
             query = query.parent
         if query.parent is None or isinstance(query.parent, exp.Exists):
