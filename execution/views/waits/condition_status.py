@@ -44,8 +44,11 @@ def with_condition(conn: Connection, view: CommandView, saga: SagaState, catalog
         waiting = before
     if not condition.needs_person:
         return view
+    message = view.message_parts
     return replace(
         view,
+        # Nothing goes on until a person has read the cause and the fix, so a shortened status must keep them.
+        message_parts=replace(message, failures=(*message.failures, message.outage)),
         waiting_for=replace(waiting, who=condition.who),
         answers=replace(view.answers, human=f"{condition.who}: {condition.headline}"),
         next_action="tell_user",
