@@ -89,7 +89,7 @@ def test_the_seo_plugins_description_wins_also_beside_the_released_plugin(wordpr
         assert head_of(post.url).descriptions == [VARIABLES[seo]]
         with with_plugins(wordpress, seo, public=False):
             about = wordpress.rest("GET", "/remit/v1/plugin", role="editor").body
-            assert (about["revision"], about["seo_plugin"], about["public"]) == (6, seo, False)
+            assert (about["revision"], about["seo_plugin"], about["public"]) == (7, seo, False)
             set_search_fields(wordpress, post.id, description="The plugin's")
             assert head_of(post.url).descriptions == ["The plugin's"]
             post.write(remit_seo={"description": VARIABLES[seo]})
@@ -161,8 +161,9 @@ def test_a_post_redirects_only_while_it_is_taken_down(wordpress, seo, kind, perm
     with with_plugins(wordpress, seo, permalinks=permalinks), routed:
         old, new = Post(wordpress, kind, slug=f"猫-{fresh_name()}"), Post(wordpress, kind)
         assert old.write(status="draft", remit_redirect=new.url)["remit_redirect"] == new.url
-        head = head_of(old.url + ("?" if permalinks else "&") + "utm_source=mail")
-        assert (head.status, head.location) == (301, new.url)
+        query = ("?" if permalinks else "&") + "utm_source=mail"
+        head = head_of(old.url + query)
+        assert (head.status, head.location) == (301, new.url + query)
         assert new.refusal(status="draft", remit_redirect=old.url) == "remit_invalid_redirect"
         assert old.write(status="publish")["remit_redirect"] == ""
         assert head_of(old.url).status == 200
