@@ -12,8 +12,7 @@ import pytest
 from adapters.database.reads.query import result_of
 from remit import CREDENTIAL_MASK, Rejected
 from tests.adapters.database.conftest import on_all_databases
-from tests.adapters.database.privacy.test_twin_secrets import dialect_of
-from tests.adapters.database.privacy.twin_data import secret
+from tests.adapters.database.privacy.twin_data import dialect_of, secret
 from tests.adapters.database.wrapping import wrapped
 from tests.adapters.database.writing import Writer
 from tests.support.connectors import connector_home

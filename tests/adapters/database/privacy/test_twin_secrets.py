@@ -122,18 +122,14 @@ async def sides(db, tmp_path, request, new_mysql_bed):
         twin = PostgresqlBed(request.getfixturevalue("postgres"))
     first = Side(db, tmp_path / "first")
     second = Side(twin, tmp_path / "second")
-    await first.set_up(dialect_of(db), is_second=False)
-    await second.set_up(dialect_of(db), is_second=True)
+    await first.set_up(twin_data.dialect_of(db), is_second=False)
+    await second.set_up(twin_data.dialect_of(db), is_second=True)
     with closing(first.connection), closing(second.connection):
         yield first, second
     if not db.is_mysql:
         await twin.aclose()
     if db.is_postgresql:
         twin.drop()
-
-
-def dialect_of(db):
-    return twin_data.Dialect(db.server.product if db.is_mysql else "pg" if db.is_postgresql else "lite")
 
 
 def _text_rows(cursor):
@@ -186,7 +182,7 @@ async def require_masks_in_plain_reads(side):
         "SELECT config, headers, url FROM app WHERE id = 2",
         "SELECT config, headers, url FROM delivery WHERE id = 2",
         "SELECT option_value FROM options WHERE option_name = 'smtp_password'",
-        f"SELECT {', '.join(twin_data.typed_columns(dialect_of(side.db)))} FROM parcel WHERE id = 2",
+        f"SELECT {', '.join(twin_data.typed_columns(twin_data.dialect_of(side.db)))} FROM parcel WHERE id = 2",
     ):
         (row,) = (await query(side.client, sql))["rows"]
         assert all(CREDENTIAL_MASK in value for value in row), row
@@ -205,7 +201,7 @@ async def test_responses_do_not_depend_on_secrets(db, sides):
     for seed in range(FIRST_SEED, FIRST_SEED + STATEMENTS):
         if seed == FIRST_SEED or seed % STATEMENTS_PER_CLIENT == 0:
             await asyncio.gather(first.restart(), second.restart())
-        drawn = draw(seed, dialect_of(db), catalog)
+        drawn = draw(seed, twin_data.dialect_of(db), catalog)
         plain = first.plainly(drawn)
         second_plain = second.plainly(drawn)
         if db.is_postgresql and "read: estimated plan" in drawn.features:
@@ -226,7 +222,7 @@ async def test_responses_do_not_depend_on_secrets(db, sides):
             harmless_with.update(drawn.features)
             if not has_plain_result(responses[0], plain):
                 refusals.append(Finding(drawn, (texts[0], f"plain SQL: {plain}")))
-    print(f"\n{dialect_of(db).name}: {len(leaks)} differ, {len(refusals)} false refusals, {dict(counts)}")
+    print(f"\n{twin_data.dialect_of(db).name}: {len(leaks)} differ, {len(refusals)} false refusals, {dict(counts)}")
     print(f"False refusals:\n{grouped(refusals, harmless_with)}")
     if leaks:
         pytest.fail(f"{len(leaks)} responses depend on a secret:\n{grouped(leaks, drawn_with)}", pytrace=False)

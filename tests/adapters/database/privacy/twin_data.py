@@ -101,6 +101,10 @@ def typed_columns(dialect):
     }
 
 
+def dialect_of(db):
+    return Dialect(db.server.product if db.is_mysql else "pg" if db.is_postgresql else "lite")
+
+
 def secret(label, *, is_second=False):
     """It starts with a letter before `m` or with 3 in the first database, and after `m` or with 6 in the second."""
     chance = random.Random(label)
