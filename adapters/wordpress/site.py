@@ -332,14 +332,25 @@ class WordPressSite:
                 return missing
             # missing fields were never written, not removed by an editor
             untouched = post.has_same_metadata(expected_version)
+            mendable = bool(missing) and untouched and (unchanged or not await self._has_lost_term(article, missing))
             seen = answers.live_post_receipt(
-                post, article, missing, self._unsupported_fields(post, article), mendable=bool(missing) and untouched
+                post, article, missing, self._unsupported_fields(post, article), mendable=mendable
             )
             if seen.complete or not unchanged:
                 return with_written_stamps(seen, post, article) if article.exact and seen.complete else seen
         if not unchanged:
             return Foreign(code=ErrorCode.CHANGED, receipt=post.receipt(), difference=differing_fields(post, article))
         return await self._absent_unless_slug_taken(post, article)
+
+    async def _has_lost_term(self, article: Article, missing: tuple[str, ...]) -> bool:
+        """WordPress ignores the ID of a deleted term, so no repair can add it."""
+        for taxonomy in TAXONOMIES:
+            ids = await self._term_ids(article, taxonomy) if taxonomy in missing else ()
+            if isinstance(ids, tuple) and ids:
+                rows = await self._read.list_objects(taxonomy, {"include": ",".join(map(str, ids)), "context": "view"})
+                if not isinstance(rows, CannotTell) and len(rows) < len(set(ids)):
+                    return True
+        return False
 
     async def _observe_edit(self, post: Post, article: Article, baseline_hash: str, version: str) -> LookupResult:
         missing = await self._missing_fields(post, article, leftovers=True)
