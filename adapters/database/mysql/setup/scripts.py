@@ -20,6 +20,7 @@ from adapters.database.mysql.names import (
     quoted,
     remit_database,
 )
+from adapters.database.mysql.setup.grants import missing_privileges
 from adapters.database.mysql.setup.survey import Survey
 from adapters.database.settings import Settings
 from adapters.database.setup.leave_out import shown_tables
@@ -75,6 +76,8 @@ def procedure_statements(settings: Settings, found: Survey) -> list[str]:
 
 def reader_grants(settings: Settings, found: Survey) -> list[Grant]:
     """Return the rights that the reader needs. A grant on the whole database would override those on columns."""
+    # With `--read-only`, there is no catalog procedure to read the code of views, which may compute from a secret.
+    shows_views = settings.read_only and not missing_privileges(found.grants, ["SHOW VIEW"], found.database)
     grants = []
     for table in shown_tables(settings, found.relations):
         shown = frozenset(name for name in table.columns if not settings.hides(table.schema, table.name, name))
@@ -82,6 +85,8 @@ def reader_grants(settings: Settings, found: Survey) -> list[Grant]:
             grants.append(Grant("SELECT", table.schema, table.name))
         elif shown:
             grants.append(Grant("SELECT", table.schema, table.name, shown))
+        if shown and table.sources and shows_views:
+            grants.append(Grant("SHOW VIEW", table.schema, table.name))
     return grants
 
 

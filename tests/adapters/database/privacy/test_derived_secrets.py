@@ -158,3 +158,16 @@ async def test_an_owner_includes_what_is_refused_and_a_write_returns_no_part_of_
         message = (await refusal(client_of(desk, db), sql)).message
         await wrapped(desk, db, "--include", message.rpartition("--include ")[2].rstrip("`."))
         assert (await query(client_of(desk, db), sql))["rows"] == [["HUSH"]]
+
+
+@on_all_databases
+async def test_a_read_only_setup_tells_a_harmless_view_from_one_of_secrets(db, tmp_path):
+    db.sql("""CREATE TABLE settings (id integer PRIMARY KEY, name varchar(80), value text);
+        CREATE VIEW short AS SELECT id, substr(value, 1, 4) AS preview FROM settings;
+        CREATE VIEW titles AS SELECT id, upper(name) AS title FROM settings;
+        INSERT INTO settings VALUES (1, 'smtp_password', 'HUSH-setting-1')""")
+    desk = connector_home(tmp_path / "home")
+    await wrapped(desk, db, "--read-only")
+    client = client_of(desk, db)
+    assert (await refusal(client, "SELECT preview FROM short")).code == "masked_value"
+    assert (await query(client, "SELECT title FROM titles"))["rows"] == [["SMTP_PASSWORD"]]
