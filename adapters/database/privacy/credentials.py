@@ -9,7 +9,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from typing import Final, NamedTuple
 
 from adapters.database.privacy.column_values import SampledColumn
@@ -69,6 +69,7 @@ class Masker:
             without its name.
         stored_in: The columns without a verdict, of which the value may be one.
         computed_from: The columns without a verdict, from which the value may have been computed.
+        has_elements: The value's type is an array or a row, so a secret ends with its element. In a string, it may not.
         depth: How many arrays, rows and binary values are around the value.
     """
 
@@ -78,6 +79,7 @@ class Masker:
     may_be_copy: bool = True
     stored_in: Sequence[SampledColumn] = ()
     computed_from: Sequence[SampledColumn] = ()
+    has_elements: bool = False
     depth: int = 0
 
     def is_secret(self, name: str, value: str, *, is_setting: bool = False) -> bool:
@@ -143,16 +145,27 @@ class Masker:
 
         `outer` has the secrets that were found in the whole text, where one element can explain the next.
         """
-        found = []
+        found = [
+            Span(value.offsets[0], value.offsets[-1])
+            for option, value in pairwise(parts)
+            if self._is_secret_argument(option.text, value.text)
+        ]
         ended = set()
         for part in parts:
             for start, end, quote in self.spans(part.text):
                 found.append(Span(part.offsets[start], part.offsets[end], json.dumps(quote)[1:-1]))
-                if not part.is_quoted:  # in the whole text, nothing shows where this secret ends
+                is_complete = self.has_elements or part.text[start:end] == CREDENTIAL_MASK
+                if is_complete and not part.is_quoted:  # in the whole text, nothing shows where this secret ends
                     ended.add(part.offsets[start])
         known = {span[:2] for span in found}
         remaining = [span for span in outer if span.start not in ended and span[:2] not in known]
         return _merged([*found, *(each for span in remaining for each in _clipped(span, parts))])
+
+    def _is_secret_argument(self, option: str, value: str) -> bool:
+        """Whether two elements are words of a command line such as `--password VALUE`."""
+        if not option.startswith("-"):
+            return False
+        return any(span.start == len(option) + 1 for span in self._search(f"{option} {value}", ()))
 
     def _is_plain(self, text: str) -> bool:
         """A quick test for the usual value, in which no step of `_search` can find anything."""

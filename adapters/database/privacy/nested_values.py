@@ -14,6 +14,7 @@ _ARRAY: Final = re.compile(rf"(?:\[[\d:\[\]-]++=)?(\{{++(?:(?:{_ELEMENT.pattern}
 _ROW: Final = re.compile(rf"(\((?:(?:{_FIELD.pattern})?+(?:,|\)\Z))++)(?<=\))", re.S)
 _CHARACTER: Final = re.compile(r'\\.|""|.', re.S)
 _BEYOND_NUMBERS: Final = re.compile(r'[^\d a-f:.+,"(){}-]')
+_STRING_TYPE: Final = re.compile(r"(\w+\.)?(text|citext|name|character( varying)?|bytea|jsonb?|xml)")
 
 
 class Element(NamedTuple):
@@ -25,6 +26,11 @@ class Element(NamedTuple):
     text: str
     offsets: list[int]
     is_quoted: bool
+
+
+def has_elements(kind: str, type_name: str) -> bool:
+    """Return whether a column's values are arrays or rows if they look so. A string can only resemble one."""
+    return kind == "postgresql" and not _STRING_TYPE.fullmatch(type_name)
 
 
 def has_nested_values(text: str) -> bool:

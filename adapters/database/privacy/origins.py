@@ -17,6 +17,7 @@ class Origins:
 
     Attributes:
         stored: The columns of the tables that it reaches.
+        strings: Those that are neither arrays nor rows.
         sources: Those in which secrets were found.
         changed_sources: The columns in which the rows that it changes have secrets.
         unjudged: The columns that it uses and whose values must be judged one by one, as no sample cleared them.
@@ -27,6 +28,7 @@ class Origins:
 
     reach: Reach | None = None
     stored: set[str] = field(default_factory=set)
+    strings: set[str] = field(default_factory=set)
     sources: set[str] = field(default_factory=set)
     changed_sources: set[str] = field(default_factory=set)
     unjudged: Sequence[SampledColumn] = ()

@@ -11,6 +11,8 @@ from adapters.database.connection.session import Row, Session
 from adapters.database.parts import Part
 from adapters.database.privacy.column_types import TableName
 from adapters.database.privacy.column_values import SampledColumn
+from adapters.database.privacy.credentials import Masker
+from adapters.database.privacy.nested_values import has_elements
 from adapters.database.privacy.query_rounds import QueryRounds
 from adapters.database.privacy.samples import undecided_columns
 from adapters.database.privacy.secret_names import can_hold_documents, is_unreviewed_secret
@@ -128,6 +130,10 @@ class StoredTable:
         """The columns whose values decide whether they are secret. An inherited one is judged in its parent."""
         own = [row[:5] for row in self.rows if row[4] != "inherited"]
         return undecided_columns(self.settings, own, is_complete=False)
+
+    def masker(self, column: str) -> Masker:
+        """Return the masker for a column's values that knows no secrets yet."""
+        return Masker(self.settings.unmasked_names, has_elements=has_elements(self.settings.kind, self.types[column]))
 
     def name_columns(self, verdicts: Verdicts) -> dict[str, str]:
         """Return its columns that hold the values of settings, each with the one for the names."""

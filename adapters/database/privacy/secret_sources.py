@@ -18,6 +18,7 @@ from adapters.database.privacy.credentials import Masker
 from adapters.database.privacy.definers import refuse_definers
 from adapters.database.privacy.first_values import FirstValues
 from adapters.database.privacy.known_secrets import KnownSecrets
+from adapters.database.privacy.nested_values import has_elements
 from adapters.database.privacy.origins import Origins
 from adapters.database.privacy.probes.derived import Derived, DerivedSearch, clear_generated, refuse_derived
 from adapters.database.privacy.probes.indirect import refuse_indirect_probes
@@ -146,9 +147,11 @@ class SecretFinder:
     def _origins(self, reached: Reached, unjudged: list[SampledColumn]) -> Origins:
         reach = reached.reach
         tables = (*reached.named, *reached.others)
+        types = [(column.lower(), type_name) for table in tables for column, type_name in table.types.items()]
         return Origins(
             reach,
-            stored={column.lower() for table in tables for column in table.types},
+            stored={name for name, _ in types},
+            strings={name for name, type_name in types if not has_elements(self.settings.kind, type_name)},
             unjudged=unjudged,
             is_opaque=reach.has_unreadable_code or bool(self.settings.only and not reach.is_direct),
             settings_tables=[
@@ -209,15 +212,17 @@ class SecretFinder:
             elif ".".join((*table.name, column)).lower() not in included:
                 documents.append(column)
         if documents:
-            found |= self._secrets_in_documents(rounds, table.name, documents)
+            found |= self._secrets_in_documents(rounds, table, documents)
         return found
 
-    def _secrets_in_documents(self, rounds: QueryRounds, table: TableName, columns: list[str]) -> dict[str, list[str]]:
+    def _secrets_in_documents(
+        self, rounds: QueryRounds, table: StoredTable, columns: list[str]
+    ) -> dict[str, list[str]]:
         """The first rows of a table rarely change between two statements, so they are fetched only if they did."""
-        query = _first_rows(self._sources, table, columns, only_documents=True)
+        query = _first_rows(self._sources, table.name, columns, only_documents=True)
         checksum = None
         if self._sources.checksum:
-            checksum = rounds.rows(_checksum(self._sources, table, columns))
+            checksum = rounds.rows(_checksum(self._sources, table.name, columns))
             if query in self._last_documents:
                 last_checksum, secrets = self._last_documents[query]
                 if checksum in (None, last_checksum):
@@ -225,7 +230,10 @@ class SecretFinder:
         rows = rounds.rows(query, is_required=bool(checksum))
         if rows is None:
             return {}
-        secrets = {name: self._secrets_in((row[index], "") for row in rows) for index, name in enumerate(columns)}
+        secrets = {
+            name: self._secrets_in(((row[index], "") for row in rows), table.masker(name))
+            for index, name in enumerate(columns)
+        }
         if checksum:
             self._last_documents[query] = checksum, secrets
         return secrets
@@ -254,15 +262,15 @@ class SecretFinder:
             KnownSecrets(self.known).add(self._secrets_in((text, name or "") for name, text, _ in rows))
             self._settings_digests[query] = digest
 
-    def _secrets_in(self, values: Iterable[tuple[Any, Any]]) -> list[str]:
+    def _secrets_in(self, values: Iterable[tuple[Any, Any]], masker: Masker | None = None) -> list[str]:
         """Take values with the names of their settings. A value that has not changed is not judged again."""
         if len(self._judged) > _JUDGED_MAX:
             self._judged.clear()
-        masker = Masker(self.settings.unmasked_names)
+        masker = masker or Masker(self.settings.unmasked_names)
         found: list[str] = []
         for text, name in values:
             if text:
-                digest = hash((text, name))
+                digest = hash((text, name, masker.has_elements))
                 if digest not in self._judged:
                     self._judged[digest] = tuple(masker.secrets(_decoded(text), [_decoded(name)] if name else ()))
                 found += self._judged[digest]

@@ -102,7 +102,8 @@ def _masker_for(masker: Masker, column: str, *, is_named: bool) -> Masker:
     is_source = column.lower() in origins.sources
     is_setting = any(table.value == column.lower() for table in origins.settings_tables)
     may_be_copy = not is_named and ((is_source and is_setting) or origins.is_opaque)
-    return replace(masker, stored_in=stored_in, may_be_copy=may_be_copy)
+    has_elements = column.lower() not in origins.strings
+    return replace(masker, stored_in=stored_in, may_be_copy=may_be_copy, has_elements=has_elements)
 
 
 def _setting_values(sql: str, settings: Settings, columns: Sequence[str], origins: Origins) -> list[SettingValues]:

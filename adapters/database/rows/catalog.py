@@ -12,6 +12,7 @@ from adapters.database.connection.session import Session
 from adapters.database.parts import Part
 from adapters.database.privacy.credentials import Masker
 from adapters.database.privacy.known_secrets import KnownSecrets
+from adapters.database.privacy.nested_values import has_elements
 from adapters.database.privacy.samples import undecided_columns
 from adapters.database.privacy.secret_names import can_hold_text, is_unreviewed_secret
 from adapters.database.privacy.settings_tables import name_columns
@@ -404,7 +405,10 @@ def _column_maskers(table: Table, masker: Masker, session: Session) -> dict[str,
     """A cascade, a label or a trigger can show a table that no sample has cleared, so each value is judged there."""
     keys = {*table.key, *(name for key in table.references for name in key.columns)}
     listed = [(table.schema, table.name, name, table.columns[name].base, name in keys) for name in table.visible]
-    maskers = dict.fromkeys(table.columns, replace(masker, may_be_copy=False))
+    maskers = {
+        name: replace(masker, may_be_copy=False, has_elements=has_elements(session.settings.kind, column.base))
+        for name, column in table.columns.items()
+    }
     for column in undecided_columns(session.settings, listed):
         name = column.name[2]
         if column.name not in session.verdicts.ordinary and name not in table.name_columns:

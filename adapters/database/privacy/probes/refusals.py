@@ -4,7 +4,6 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
-from adapters.database.privacy.credentials import Masker
 from adapters.database.privacy.probes.probe import Probe, SecretValue
 from adapters.database.privacy.probes.uses import Depth, Use
 from remit import CREDENTIAL_MASK, Rejected
@@ -60,7 +59,7 @@ def _problem(probe: Probe) -> str:
 
 def _stays_masked(value: SecretValue, use: Use, probe: Probe) -> bool:
     """Whether a process that has never seen the secret will mask it after the write."""
-    masker = Masker(probe.table.settings.unmasked_names)
+    masker = probe.table.masker(probe.column)
     names = [value.setting] if value.setting else []
     if use.is_copy and probe.table.is_view:  # the names that mask it may be in the view's tables
         return not value.differs_at(use.path)

@@ -74,7 +74,7 @@ class ProbeSearch:
         for probe in probes:
             name = probe.column.lower()
             may_be_copy = probe.table.is_view and (name in origins.sources or name not in origins.stored)
-            masker = Masker(self._settings.unmasked_names, known, may_be_copy=may_be_copy)
+            masker = replace(probe.table.masker(probe.column), known=known, may_be_copy=may_be_copy)
             shown: dict[str, set[str]] = {}
             for identity, setting, content in self._values(probe):
                 shown.setdefault(identity, set()).add(self._add_value(probe, masker, identity, setting, content))
@@ -116,7 +116,7 @@ class ProbeSearch:
 
     def _masked(self, masker: Masker, text: str, setting: str) -> str:
         """A value is not judged again, unless its masked form has a secret that became known since."""
-        digest = hash((text, setting, masker.may_be_copy))
+        digest = hash((text, setting, masker.may_be_copy, masker.has_elements))
         masked = self._judged.get(digest) or text
         if not text or (digest in self._judged and not masker.known.may_be_in(masked)):
             return masked

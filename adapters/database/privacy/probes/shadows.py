@@ -12,7 +12,6 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Final
 
-from adapters.database.privacy.credentials import Masker
 from adapters.database.privacy.masks import MaskedQuery
 from adapters.database.privacy.probes.coarse_masks import is_secret_setting, without_secret_parts
 from adapters.database.privacy.probes.probe import Probe, SecretValue
@@ -102,7 +101,7 @@ def _is_missed(value: SecretValue, probe: Probe) -> bool:
     if value.setting and is_secret_setting(value.setting, value.text):
         return False
     coarse = without_secret_parts(value.text)
-    masked = Masker(probe.table.settings.unmasked_names).value(coarse, [value.setting] if value.setting else ())
+    masked = probe.table.masker(probe.column).value(coarse, [value.setting] if value.setting else ())
     remaining = replace(value, text=coarse, masked=masked)
     return coarse != masked and any(remaining.differs_at(use.path) for use in probe.uses_from(Depth.PROBED))
 

@@ -167,6 +167,25 @@ async def test_the_other_elements_of_an_array_stay_readable(pg):
         assert await rows_of(pg, sql) == [[value]], sql
 
 
+@on_all_databases
+async def test_a_secret_with_a_comma_is_masked_whole_in_a_text_that_resembles_an_array(db):
+    rows = dict.fromkeys(range(10, 30), "{color=blue,green}") | {2: f"{{password=ab12Xq9z,{SECRET}}}"}
+    values = ", ".join(map(str, rows.items()))
+    schema = f"CREATE TABLE item (id integer PRIMARY KEY, data text); INSERT INTO item VALUES {values}"
+    writer = Writer(db, schema, mask_credentials=True)
+    for selected in ("data", "data AS other", "substr(data, 20)"):
+        assert_no_secret(await rows_of(db, f"SELECT {selected} FROM item WHERE id = 2"))
+    assert await rows_of(db, "SELECT id FROM item WHERE data LIKE '%Dr7z%'") == []
+    assert_no_secret((await writer.propose("DELETE FROM item WHERE id = 2")).shown)
+
+
+@pytest.mark.services
+async def test_the_element_after_an_option_for_a_secret_is_masked(pg):
+    pg.sql(with_value("text[]", f"ARRAY['--host', 'mail', '--password', '{SECRET}', 'fast']"))
+    assert await rows_of(pg, "SELECT data FROM item WHERE id = 2") == [[f"{{--host,mail,--password,{MASK},fast}}"]]
+    assert await rows_of(pg, "SELECT left(data[4], 5), data[2] FROM item WHERE id = 2") == [[MASK[:5], "mail"]]
+
+
 @pytest.mark.services
 async def test_a_secret_that_spans_elements_is_masked_in_each(pg):
     lines = f"'-----BEGIN PRIVATE KEY-----', '{SECRET * 4}', '-----END PRIVATE KEY-----'"
