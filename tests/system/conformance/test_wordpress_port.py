@@ -181,6 +181,27 @@ async def test_missing_tags_on_a_live_post_are_repairable_unless_a_person_edited
         assert (edited.complete, edited.mendable, edited.difference) == (False, False, ("tags",))
 
 
+async def test_a_missing_tag_is_not_repairable_once_it_is_deleted(wordpress: WordPress) -> None:
+    bed = real_bed(wordpress)
+    name = f"lost {fresh_marker()[:8]}"
+    term = (await bed.person("POST", "/wp/v2/tags", {"name": name}))["id"]
+    async with bed.site() as site:
+        first = fresh_article(tags=())
+        live = await published(site, await drafted(site, first), first)
+        second = replace(first, content=first.content + "<p>more</p>", tags=(name,), term_ids={"tags": {name: term}})
+        await bed.person("POST", f"/wp/v2/posts/{live.resource_id}", {"content": second.content})
+
+        async def seen() -> Present:
+            look = site.observe_publication(post_id=live.resource_id, expected_version=live.version, article=second)
+            return present(await look)
+
+        assert (await seen()).mendable
+        await bed.person("DELETE", f"/wp/v2/tags/{term}?force=true")
+        assert (await bed.person("POST", f"/wp/v2/posts/{live.resource_id}", {"tags": [term]}))["tags"] == []
+        lost = await seen()
+        assert (lost.complete, lost.mendable, lost.difference) == (False, False, ("tags",))
+
+
 async def test_structured_data_is_kept_for_an_editor_and_reported_lost_for_an_author(bed: Bed) -> None:
     html = with_structured_data("<p>x</p>", {"@context": "https://schema.org", "name": "a < b & c"}, "html")
     article = fresh_article(content=html)

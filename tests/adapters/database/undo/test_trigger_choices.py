@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from adapters.database.rows.source import RowSource
 from tests.adapters.database.conftest import on_all_databases
 from tests.adapters.database.triggers import trigger
 from tests.adapters.database.writing import Writer, hiding
@@ -125,6 +126,19 @@ async def test_a_value_that_triggers_set_again_cannot_be_put_back(lite):
     lite.sql(trigger(lite, "marked", "AFTER UPDATE", "product", "UPDATE product SET state = 'dirty'"))
     undo = await writer.asked_again(await writer.run(DELETE), "product.state")
     assert (await writer.refused(undo.apply())).code == "outcome_differs"
+
+
+async def test_a_row_that_the_writer_cannot_read_again_is_not_put_back(lite, monkeypatch):
+    writer = shop(lite, ("INSERT", TAKE))
+    undo = await writer.asked_again(await writer.run(DELETE), "product.stock")
+    current = RowSource.current
+
+    async def without_products(source, changes):
+        return await current(source, [each for each in changes if each.table.name != "product"])
+
+    monkeypatch.setattr(RowSource, "current", without_products)
+    assert "cannot read the row" in (await writer.refused(undo.apply())).message
+    assert lite.sql("SELECT stock, (SELECT count(*) FROM line) FROM product") == [(70, 0)]
 
 
 @on_all_databases
