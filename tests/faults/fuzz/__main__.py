@@ -35,7 +35,8 @@ def main() -> int:
         command = [sys.executable, "-m", "tests.faults.fuzz.one", str(given.seconds), scratch, *given.targets]
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment) as run:
-            passed = [name for name, status in map(str.split, run.stdout) if report(name, status, Path(scratch))]
+            results = (line.rsplit(maxsplit=1) for line in run.stdout)  # a name can have a space
+            passed = [name for name, status in results if report(name, status, Path(scratch))]
     return 0 if passed == given.targets else 1
 
 
