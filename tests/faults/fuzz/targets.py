@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from html.parser import HTMLParser
 from typing import Final
 
 from adapters.http.responses import UnreadableResponse
@@ -101,13 +102,19 @@ def _article(data: bytes) -> None:
         assert "<script" not in html.lower()
 
 
+class _InertHtml(HTMLParser):
+    """Fails on a tag that could run or load something. The same words in an attribute's value are harmless."""
+
+    def handle_starttag(self, tag, attrs):
+        assert tag != "script"
+        assert not [name for name, _ in attrs if name.endswith(("href", "src")) or re.fullmatch("on.+", name)], attrs
+
+
 def _html(data: bytes) -> None:
     html = data.decode("utf-8", "replace")
     parse_content(html)
     with suppress(ContentRefused):
-        assert not {"<script", "href=", "src="} & set(
-            re.findall("<script|href=|src=", re.sub(">[^<]*", ">", inert_preview_html(html)))
-        )
+        _InertHtml().feed(inert_preview_html(html))
 
 
 def _note(data: bytes) -> None:
