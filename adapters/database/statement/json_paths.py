@@ -68,6 +68,8 @@ def extracted_path(node: Node) -> Path | None:
         return path_of_steps(node.expressions)
     if isinstance(node, exp.Anonymous):
         return path_of_steps(arguments[1:]) if name in ("jsonb_extract_path", "jsonb_extract_path_text") else None
+    if isinstance(node, exp.JSONValue):  # the parser does not take it for a function
+        arguments = list(node.iter_expressions())
     if isinstance(node, (*EXTRACTIONS, exp.JSONValue)) and len(arguments) == 2:
         is_cast = isinstance(arguments[1], exp.Cast)  # it may cut the path
         return None if is_cast else path_of(arguments[1])

@@ -36,6 +36,8 @@ def _as_written(node: Node) -> Node | None:
         return node.expression
     if isinstance(node, exp.Cast) and node.to.sql() == "TEXT" and isinstance(node.this, exp.Paren):
         return node.this.this if isinstance(node.parent, exp.Predicate) else None
+    if isinstance(node, exp.JSONValue) and (kind := node.args.get("returning")) and kind.sql().startswith("CHAR(512)"):
+        return exp.JSONValue(this=node.this, path=node.args["path"], on_condition=node.args.get("on_condition"))
     if isinstance(node, exp.EQ) and isinstance(node.expression, exp.Any):
         listed = uncast(node.expression.this)
         return exp.In(this=node.this, expressions=listed.expressions) if isinstance(listed, exp.Array) else None
