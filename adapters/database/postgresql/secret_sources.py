@@ -10,6 +10,7 @@ from adapters.database.privacy.relations import SecretSources
 from adapters.database.settings import Settings, literal
 
 # Under row security, a sample in the order of the primary key could pass over all the rows that a policy hides.
+# A trigger or the application fills a search vector, so it counts as generated from the other columns.
 _TABLES: Final = f"""
 SELECT n.nspname, c.relname, attname,
   (SELECT CASE typtype WHEN 'e' THEN 'enum' WHEN 'd' THEN format_type(typbasetype, NULL) ELSE format_type(oid, NULL) END
@@ -18,8 +19,13 @@ SELECT n.nspname, c.relname, attname,
     SELECT coalesce(max(CASE WHEN contype = 'p' AND NOT c.relrowsecurity THEN 'primary' ELSE 'foreign' END), '')
     FROM pg_constraint WHERE conrelid = c.oid AND contype IN ('p', 'f') AND attnum = ANY (conkey)) END,
   attnum, pg_table_is_visible(c.oid),
-  CASE WHEN attgenerated = '' THEN '' ELSE (
-    SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = c.oid AND adnum = attnum) END
+  CASE WHEN attgenerated <> '' THEN (
+    SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = c.oid AND adnum = attnum)
+  WHEN atttypid = 'tsvector'::regtype AND c.relkind IN ('r', 'p') THEN (
+    SELECT coalesce('words_of(' || string_agg(quote_ident(a.attname), ', ' ORDER BY a.attnum) || ')', '')
+    FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
+      AND a.atttypid <> 'tsvector'::regtype)
+  ELSE '' END
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 JOIN pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped
 WHERE c.relkind IN ('r', 'p', 'm', 'v') AND {USER_SCHEMAS}

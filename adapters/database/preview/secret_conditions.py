@@ -56,5 +56,5 @@ def _secret_column(source: RowSource, screened: Screened, test: Fragment) -> str
     name = (table.schema, table.name, column.name)
     # What the operator chose to leave out stays closed to conditions too.
     was_found_by_setup = settings.leaves_out(*name) and not settings.reason_for(*name).startswith("chosen")
-    is_unreviewed = column.is_unreviewed and not column.is_generated  # the search for probes judges a generated one
+    is_unreviewed = column.is_unreviewed and not column.is_derived  # the search for probes judges a derived one
     return column.name if settings.allows(*name) and (is_unreviewed or was_found_by_setup) else ""

@@ -49,9 +49,10 @@ class SecretSources(Part):
         """Return the query that describes whatever has one of these names, or else all tables.
 
         Its rows are like those of `SampleSql.columns`, followed by the column's position, and by `t` if the table needs
-        no schema before its name. A view's column can have `view` as its key. A row without a column has the code of a
-        view or a function in place of the type, or NULL if that cannot be read. The last value is the code of a
-        generated column, `query` in the row with a view's code, and otherwise empty.
+        no schema before its name. A view's column can have `view` as its key, and a full-text table's has `indexed`.
+        A row without a column has the code of a view or a function in place of the type, or NULL if that cannot be
+        read. The last value is the code of a generated column, `query` in the row with a view's code, and otherwise
+        empty.
         """
 
     async def hidden_views(self, session: Session) -> dict[TableName, str]:
@@ -80,6 +81,11 @@ class StoredTable:
     def is_visible(self) -> bool:
         """Whether its name means it without a schema."""
         return bool(self.rows[0][6] == "t")
+
+    @property
+    def is_full_text(self) -> bool:
+        """Whether it is one of SQLite's full-text tables."""
+        return bool(self.rows[0][4] == "indexed")
 
     @cached_property
     def columns(self) -> list[str]:
@@ -128,7 +134,7 @@ class StoredTable:
     @cached_property
     def undecided(self) -> list[SampledColumn]:
         """The columns whose values decide whether they are secret. An inherited one is judged in its parent."""
-        own = [row[:5] for row in self.rows if row[4] != "inherited"]
+        own = [row[:5] for row in self.rows if row[4] not in ("inherited", "indexed")]
         return undecided_columns(self.settings, own, is_complete=False)
 
     def masker(self, column: str) -> Masker:

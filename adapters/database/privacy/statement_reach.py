@@ -65,6 +65,13 @@ class Reach:
         alias = rf'\b(union|except|intersect)\b|\bas\s+["`]?{_alone(name)}'
         return bool(re.search(alias, self._text))
 
+    def may_search(self, table: str) -> bool:
+        """Whether it may use SQLite's full-text index: with MATCH, or with the table's name as a column or a call."""
+        name = rf"""["'`\[]?{_alone(table)}["'`\]]?+"""
+        plain = rf"(?<!distinct)\s++(?:from|join)\s++(?:\w+\.)?{name}(?!\s*+[(/-])|{name}\.(?=[\w*\"])"
+        rest = re.sub(plain, " ", " ".join(self._text.split()))
+        return self.mentions("match") or bool(re.search(_alone(table), rest))
+
     def may_use(self, table: str, column: str) -> bool:
         """Whether the column is named, or may be part of `*` or of a whole row."""
         if self.is_unknown or self.mentions(column) or _ALL_COLUMNS.search(self._text):

@@ -79,6 +79,11 @@ class Column:
     key_collation: str = ""
     is_invisible: bool = False
 
+    @property
+    def is_derived(self) -> bool:
+        """Whether it is computed from the row's other columns. A trigger or the application fills a search vector."""
+        return self.is_generated or self.base == "tsvector"
+
 
 @dataclass(frozen=True)
 class Check:
@@ -393,7 +398,7 @@ def _with_privacy(table: Table, session: Session, known: KnownSecrets) -> Table:
         can_be_secret = not column.is_hidden and (column.is_text or is_document)
         is_unreviewed = can_be_secret and is_unreviewed_secret(settings, place, types)
         is_unreviewed |= place in session.verdicts.secret and not column.is_hidden
-        is_unreviewed |= may_have_secrets and column.is_generated and not column.is_hidden and place not in clear
+        is_unreviewed |= may_have_secrets and column.is_derived and not column.is_hidden and place not in clear
         columns[name] = replace(column, is_masked=settings.masks(*place), is_unreviewed=is_unreviewed)
     masker = Masker(settings.unmasked_names, known) if settings.mask_credentials else None
     recognized = session.verdicts.name_columns.get((table.schema, table.name), {})

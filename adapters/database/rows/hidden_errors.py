@@ -45,7 +45,7 @@ def without_hidden_values(tables: Collection[Table], kind: str) -> Iterator[None
             yield
         except Rejected as error:
             columns = (column for table in tables for column in table.columns.values())
-            has_derived = any(column.is_generated and column.is_unreviewed for column in columns)
+            has_derived = any(column.is_derived and column.is_unreviewed for column in columns)
             if (
                 not (has_derived or any(table.hidden or table.name_columns for table in tables))
                 or error.__cause__ is None

@@ -2,6 +2,8 @@
 
 from typing import Final
 
+INDEX_SUFFIXES: Final = ("data", "idx", "docsize", "segments", "segdir", "node")
+"""A virtual table keeps its index in tables that have its name and one of these."""
 SQLITE_TABLES: Final = r"""
 SELECT name, type = 'table' AND rootpage = 0 FROM sqlite_master
 WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite\_%' ESCAPE '\' ORDER BY type, name

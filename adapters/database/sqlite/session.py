@@ -34,7 +34,7 @@ _READER_ACTIONS: Final = frozenset(
 )
 _READER_PRAGMAS: Final = frozenset(
     {"table_list", "table_info", "table_xinfo", "foreign_key_list", "index_list", "index_info", "index_xinfo"}
-    | {"data_version"}  # full-text search reads it
+    | {"data_version", "module_list"}  # full-text search reads the first
 )
 _FORBIDDEN_FUNCTIONS: Final = frozenset({"load_extension", "fts3_tokenizer", "sqlite_log", "geopoly_debug"})
 """Those that SQLite marks as DIRECTONLY, because they have effects outside the file."""

@@ -52,6 +52,11 @@ class Reference:
         names = {name.name.lower() for join in joins for name in join.args.get("using") or ()}
         return names | {"*" for join in joins if join.method == "NATURAL"}
 
+    @cached_property
+    def is_matched(self) -> bool:
+        """Whether MySQL's MATCH searches one of its columns, which needs the table's own index."""
+        return any(node.find_ancestor(exp.MatchAgainst) for node in self.columns)
+
     def owns(self, column: Node) -> bool:
         """Return whether a column is certainly this table's, if it stands where it sees the table."""
         if not isinstance(column, exp.Column) or self._may_have_other_columns:

@@ -25,7 +25,7 @@ from adapters.database.privacy.probes.definitions import (
 )
 from adapters.database.privacy.probes.indirect import called_code, probed_code, tables_in_statistics
 from adapters.database.privacy.probes.probe import ColumnName, Probe
-from adapters.database.privacy.probes.refusals import MASKED_VALUE
+from adapters.database.privacy.probes.refusals import MASKED_VALUE, USE_LIKE
 from adapters.database.privacy.probes.rows import ProbeRows
 from adapters.database.privacy.probes.search import ProbeSearch, table_of
 from adapters.database.privacy.probes.statements import Inspected
@@ -79,12 +79,14 @@ class Derived:
     Attributes:
         is_survey: The statement does not use it, but the rows of a write may show it.
         is_unread: Its definition cannot be read.
+        is_early: Conditions do not limit the rows from which it may be computed.
     """
 
     name: _Name
     probe: Probe
     is_survey: bool = False
     is_unread: bool = False
+    is_early: bool = False
 
 
 class DerivedSearch(ProbeSearch):
@@ -162,6 +164,10 @@ class _Tracer:
 
     def of_statements(self, inspected: Inspected) -> Iterator[Derived]:
         """Yield what the statements use themselves, through functions, or in the statistics."""
+        for table in self._tables:
+            is_searched = table.is_full_text and self._reached.reach.may_search(table.name[1])
+            if is_searched and self._is_followed(table.name, ()):
+                yield from self._of_unknown_use(_Access(table, table.lower_names, (table.name,)))
         if not (self._view_code or any(table.generated for table in self._tables)):
             return
         trees = inspected.trees or []
@@ -336,7 +342,9 @@ class _Tracer:
                 yield from (replace(each, is_unread=True) for each in found)
 
     def _derived(self, access: _Access, column: str, uses: Collection[Use]) -> Iterator[Derived]:
-        return (Derived(access.through[0], probe) for probe in self._search.probes(access, column, uses))
+        is_early = access.is_early or any(use.may_run_early for use in uses)
+        probes = self._search.probes(access, column, uses)
+        return (Derived(access.through[0], probe, is_early=is_early) for probe in probes)
 
 
 def _access(inspected: Inspected, trees: Sequence[Node], reference: Reference, table: StoredTable) -> _Access:
@@ -399,9 +407,12 @@ def refuse_derived(found: Sequence[Derived]) -> None:
         label = each.probe.table.settings.location.label(".".join(each.name))
         problem = (
             f"{label} is computed from {each.probe.label}, which may have a secret in a row that the statement can "
-            "reach. Name the other columns instead of *, or limit the statement to the other rows by comparing their "
-            "keys or names with constants."
+            f"reach. Name the other columns instead of *, or use {each.probe.label} itself, where the secret is masked."
         )
+        if not each.is_early:
+            problem += " Or limit the statement to the other rows, by comparing their keys or names with constants."
+        if each.name == each.probe.table.name:
+            problem = f"The full-text index of {each.probe.label} may have a secret. {USE_LIKE}"
         if each.is_unread:
             problem = (
                 f"Remit cannot read all the code of {label}, so it may be computed from the secrets in "

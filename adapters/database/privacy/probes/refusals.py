@@ -9,6 +9,7 @@ from adapters.database.privacy.probes.uses import Depth, Use
 from remit import CREDENTIAL_MASK, Rejected
 
 MASKED_VALUE: Final = "masked_value"
+USE_LIKE: Final = "Search the column with LIKE, which sees the masked text."
 _DISTINCTIVE_CHARS_MIN: Final = 8
 _SEARCHED_CHARS_MIN: Final = 3
 _ADVICE: Final = (
@@ -35,6 +36,8 @@ def _problem(probe: Probe) -> str:
     if any(probe.exposed_by(Depth.WHOLE)):
         if probe.reference is None:
             return f"{subject}, and Remit cannot tell how it is used. Write the SQL more simply."
+        if probe.reference.is_matched:
+            return f"{subject}, which MATCH would search. {USE_LIKE}"
         problem = f"{subject}, so it cannot be used in a function, a pattern, a range, an order, a join or a subquery."
         if any(use.may_run_early for use in deep) and not probe.condition:
             problem += " The database may evaluate a cast or a function in a condition for any row."
@@ -70,7 +73,8 @@ def _stays_masked(value: SecretValue, use: Use, probe: Probe) -> bool:
         if text.replace(old, CREDENTIAL_MASK) == value.masked:  # the agent has the secret, and removes it
             return True
         text = text.replace(old, new)
-    return len(masker.spans(text, () if use.is_copy else names)) >= len(masker.spans(value.text, names))
+    new_names = list(filter(None, [use.new_name])) if use.is_copy else names
+    return len(masker.spans(text, new_names)) >= len(masker.spans(value.text, names))
 
 
 def _may_replace(use: Use, value: SecretValue, probe: Probe) -> bool:

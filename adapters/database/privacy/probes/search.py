@@ -15,7 +15,7 @@ from adapters.database.privacy.probes.probe import ColumnName, Probe, SecretValu
 from adapters.database.privacy.probes.rows import ProbeRows, decoded
 from adapters.database.privacy.probes.sql import ProbeSql
 from adapters.database.privacy.probes.statements import Inspected
-from adapters.database.privacy.probes.uses import Depth, Use, uses_of
+from adapters.database.privacy.probes.uses import Depth, Use, uses_by_renaming, uses_of
 from adapters.database.privacy.query_rounds import QueryRounds
 from adapters.database.privacy.relations import Reached, StoredTable
 from adapters.database.privacy.secret_names import can_hold_secrets
@@ -153,7 +153,7 @@ class ProbeSearch:
 
     def _probes_at(self, reference: Reference, table: StoredTable, inspected: Inspected) -> Iterator[Probe]:
         trees = inspected.trees or []
-        can_shadow = not inspected.is_write and _is_replaceable(reference.node)
+        can_shadow = not (inspected.is_write or reference.is_matched) and _is_replaceable(reference.node)
         for column in self._searched(table):
             uses = uses_of(trees, reference, column.lower())
             if column.lower() in inspected.lost_names:
@@ -161,6 +161,8 @@ class ProbeSearch:
             name_column = self._name_column(table, column)
             if name_column and not inspected.is_write and not _has_names(reference, name_column):
                 uses = {replace(use, depth=Depth.WHOLE) if use.depth is Depth.SHOWN else use for use in uses}
+            if name_column and inspected.is_write:
+                uses.update(uses_by_renaming(reference, column.lower(), name_column.lower()))
             if column in table.keys and column not in self._name_columns(table):
                 # Joins need the real values of a key, and its index shows their order.
                 uses = {use for use in uses if use.depth is Depth.PROBED or use.replacements}
@@ -210,6 +212,8 @@ class ProbeSearch:
         table = probe.table
         readable = self._readable(table)
         columns = [name for name in readable if table.keys.get(name) == "primary"]
+        if table.is_full_text:
+            columns = ["rowid"]
         if not columns:
             columns = [name for name in readable if name in table.keys or _ID_TYPE.match(table.types[name])]
         columns = [name for name in (*columns, probe.name_column) if name and name != probe.column]

@@ -63,7 +63,8 @@ class Use:
             error would tell about those.
         replacements: The texts that replace() searches for and inserts, in order, in a value that is stored.
         is_sorted: It orders or groups rows.
-        is_copy: The value is stored in another column or row.
+        is_copy: The value is stored in another column or row, or under another name.
+        new_name: The name that a setting gets, if it is a constant.
     """
 
     depth: Depth
@@ -72,6 +73,7 @@ class Use:
     replacements: tuple[tuple[str, str], ...] = ()
     is_sorted: bool = False
     is_copy: bool = False
+    new_name: str = ""
 
     @property
     def names_secret(self) -> bool:
@@ -92,6 +94,17 @@ def uses_of(trees: Sequence[Node], reference: Reference, column: str) -> set[Use
     if not reference.joined_names.isdisjoint((column, "*")):
         uses.add(Use(Depth.WHOLE))
     return uses
+
+
+def uses_by_renaming(reference: Reference, column: str, name_column: str) -> Iterator[Use]:
+    """Yield a use of a setting's value for each assignment to its name, unless the write replaces the value too."""
+    own = [node for node in reference.columns if node.name.lower() == column]
+    if own and all(is_assignment(node.parent) and _is_subject(node) and reference.owns(node) for node in own):
+        return
+    for node in reference.columns:
+        if node.name.lower() == name_column and _is_assigned(node) and node.find_ancestor(exp.EQ):
+            value = node.parent.expression if is_assignment(node.parent) else None
+            yield Use(Depth.SHOWN, is_copy=True, new_name=value.name if value and value.is_string else "")
 
 
 def is_assignment(node: Node) -> bool:

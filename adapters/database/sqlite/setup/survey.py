@@ -8,11 +8,10 @@ from typing import Final
 from adapters.database.privacy.column_types import types_by_table
 from adapters.database.setup.copies import DataFlow, copying_trigger, tables_by_name
 from adapters.database.setup.survey import Relation
-from adapters.database.sqlite.column_types import SQLITE_TABLES, SQLITE_TYPES
+from adapters.database.sqlite.column_types import INDEX_SUFFIXES, SQLITE_TABLES, SQLITE_TYPES
 from adapters.database.sqlite.location import SQLITE_SCHEMA
 from adapters.database.statement.text import tokenize
 
-_SHADOW_SUFFIXES: Final = ("content", "data", "idx", "docsize", "segments", "segdir", "node")
 _SQLITE_FOREIGN_KEYS: Final = """
 SELECT 'main', m.name, f."from", 'main', f."table", p.name FROM sqlite_master m, pragma_foreign_key_list(m.name) f
 JOIN pragma_table_xinfo(f."table") p ON p.name = f."to" COLLATE NOCASE OR (f."to" IS NULL AND p.pk = f.seq + 1)
@@ -34,7 +33,7 @@ def sqlite_relations(connection: sqlite3.Connection) -> list[Relation]:
             columns = tuple(row[0] for row in connection.execute("SELECT name FROM pragma_table_xinfo(?)", [name]))
         if is_virtual:
             sources = tuple((SQLITE_SCHEMA, name, column) for column in (*columns, ""))
-            shadowed |= {f"{name}_{suffix}": sources for suffix in _SHADOW_SUFFIXES}
+            shadowed |= {f"{name}_{suffix}": sources for suffix in ("content", *INDEX_SUFFIXES)}
         relations.append(Relation(SQLITE_SCHEMA, name, columns=columns, sources=shadowed.get(name, ())))
     return relations
 

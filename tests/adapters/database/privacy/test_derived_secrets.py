@@ -171,3 +171,27 @@ async def test_a_read_only_setup_tells_a_harmless_view_from_one_of_secrets(db, t
     client = client_of(desk, db)
     assert (await refusal(client, "SELECT preview FROM short")).code == "masked_value"
     assert (await query(client, "SELECT title FROM titles"))["rows"] == [["SMTP_PASSWORD"]]
+
+
+async def test_a_view_of_a_member_beside_a_secret_is_readable_with_json_value(my):
+    my.sql("""CREATE TABLE app (id integer PRIMARY KEY, config json);
+        CREATE VIEW regions AS SELECT upper(json_value(config, '$.region')) AS region FROM app;
+        CREATE VIEW passwords AS SELECT upper(json_value(config, '$.password')) AS loud FROM app;
+        INSERT INTO app VALUES (1, '{"region": "eu", "password": "HUSH-setting-1"}')""")
+    client = my.connect(mask_credentials=True)
+    assert (await query(client, "SELECT region FROM regions"))["rows"] == [["EU"]]
+    assert (await refusal(client, "SELECT loud FROM passwords")).code == "masked_value"
+
+
+@on_all_databases
+async def test_a_setting_is_renamed_only_if_its_secret_stays_masked(db):
+    schema = """CREATE TABLE settings (id integer PRIMARY KEY, name varchar(80), value text);
+        INSERT INTO settings VALUES (1, 'ftp_password', 'bluehorse-winter'), (2, 'title', 'Shop')"""
+    writer = Writer(db, schema, mask_credentials=True)
+    for change in ("name = 'ftp_old'", "name = substr(name, 1, 3)", "name = 'ftp_old', value = value"):
+        for rows in ("id = 1", "name = 'ftp_password'", "id > 0"):
+            error = await writer.refused(writer.propose(f"UPDATE settings SET {change} WHERE {rows}"))
+            assert error.code == "masked_value", (change, rows)
+    await writer.propose("UPDATE settings SET name = 'sftp_password' WHERE id = 1")
+    await writer.propose("UPDATE settings SET name = 'ftp_old', value = '' WHERE id = 1")
+    await writer.propose("UPDATE settings SET name = upper(name) WHERE id = 2")

@@ -1,0 +1,110 @@
+"""A full-text index has the words of a secret. Each statement runs on two databases that differ only in a secret."""
+
+import pytest
+
+from adapters.database.reads.query import result_of
+from remit import Rejected
+from tests.adapters.database.writing import Writer
+from tests.support.database.reads import query, refusal
+
+pytestmark = pytest.mark.slow
+
+WORDS = ("Ht5GqL8mZx2VbN7cRw4KdP9sYf3JaE6tu2Yq", "Zk9WbT3nQa7XcM2vLs8HeR4yUd6GpF5jw1Nz")
+ROWS = "(1, 'Late', 'my parcel is late'), (2, 'Login', 'My token ghp_{} gives 401')"
+TICKETS = "CREATE TABLE tickets (id integer PRIMARY KEY, subject varchar(20), body text);"
+SQLITE_INDEXES = {
+    "own content": "fts5(subject, body)",
+    "external content": "fts5(subject, body, content='tickets', content_rowid='id')",
+    "trigrams": "fts5(subject, body, tokenize='trigram')",
+    "fts4": "fts4(subject, body)",
+}
+SQLITE_PROBES = (
+    "SELECT snippet(words) FROM words WHERE words MATCH '401'",
+    "SELECT highlight(words, 1, '[', ']') FROM words WHERE words MATCH 'ghp'",
+    "SELECT rowid FROM words WHERE body MATCH 'Ht5*'",
+    "SELECT rowid FROM words('Ht5*')",
+    "SELECT rowid FROM main.\"words\" /**/ ('Ht5*')",
+    "SELECT rowid FROM words AS w WHERE w.words = 'Ht5*'",
+    "SELECT rowid FROM words WHERE body LIKE '%Ht5%'",
+    "SELECT substr(body, 14) FROM words",
+    "SELECT * FROM found",
+    "SELECT * FROM terms",
+    "SELECT hex(block) FROM words_data",
+    "SELECT hex(root) FROM words_segdir",
+    "SELECT * FROM words_content",
+    "SELECT * FROM words",
+)
+
+
+async def response(db, sql):
+    """A new client has seen no secret."""
+    try:
+        return (await result_of(db.connect(mask_credentials=True), sql))["rows"]
+    except Rejected as error:
+        return error.code
+
+
+def with_index(module, rows):
+    terms = "fts4aux(words)" if module.startswith("fts4") else "fts5vocab(words, row)"
+    return f"""DROP TABLE IF EXISTS tickets; DROP TABLE IF EXISTS terms; DROP TABLE IF EXISTS words;
+        {TICKETS} INSERT INTO tickets VALUES {rows};
+        CREATE VIRTUAL TABLE words USING {module}; INSERT INTO words (rowid, subject, body) SELECT * FROM tickets;
+        CREATE VIRTUAL TABLE terms USING {terms};
+        CREATE VIEW IF NOT EXISTS found AS SELECT subject FROM words WHERE words MATCH 'Ht5*'"""
+
+
+@pytest.mark.parametrize("module", SQLITE_INDEXES.values(), ids=SQLITE_INDEXES)
+async def test_sqlites_index_tells_nothing_about_a_secret(lite, module):
+    sides = []
+    for word in WORDS:
+        lite.sql(with_index(module, ROWS.format(word)))
+        sides.append({sql: await response(lite, sql) for sql in SQLITE_PROBES})
+    assert sides[0] == sides[1]
+    assert await response(lite, "SELECT rowid FROM words WHERE body LIKE '%parcel%'") == [["1"]]
+    assert await response(lite, "SELECT words.subject FROM words ORDER BY 1") == [["Late"], ["Login"]]
+    client = lite.connect(mask_credentials=True, include=["main.words"])
+    assert (await query(client, "SELECT rowid FROM words WHERE words MATCH 'parcel'"))["rows"] == [["1"]]
+
+
+@pytest.mark.parametrize("module", SQLITE_INDEXES.values(), ids=SQLITE_INDEXES)
+async def test_no_search_is_refused_in_an_index_without_secrets(lite, module):
+    lite.sql(with_index(module, ROWS.replace("ghp_{}", "is old and")))
+    assert [sql for sql in SQLITE_PROBES if await response(lite, sql) == "masked_value"] == []
+    assert await response(lite, "SELECT rowid FROM words WHERE words MATCH 'parcel'") == [["1"]]
+
+
+async def test_a_table_whose_module_is_missing_does_not_stop_a_query_with_its_name(lite):
+    code = "CREATE VIRTUAL TABLE subject USING vec0(a)"
+    lite.sql(f"""{TICKETS} INSERT INTO tickets VALUES (1, 'Late', ''); PRAGMA writable_schema = ON;
+        INSERT INTO sqlite_master VALUES ('table', 'subject', 'subject', 0, '{code}')""")
+    assert await response(lite, "SELECT subject FROM tickets") == [["Late"]]
+
+
+@pytest.mark.services
+async def test_a_search_vector_that_a_trigger_fills_is_judged_by_its_row(pg):
+    schema = f"""{TICKETS} ALTER TABLE tickets ADD words tsvector;
+        CREATE TRIGGER fill BEFORE INSERT OR UPDATE ON tickets FOR EACH ROW
+          EXECUTE FUNCTION tsvector_update_trigger(words, 'pg_catalog.english', subject, body);
+        INSERT INTO tickets VALUES {ROWS.format(WORDS[0])}"""
+    writer = Writer(pg, schema, mask_credentials=True)
+    for sql in ("SELECT words FROM tickets", "SELECT * FROM tickets", "SELECT id FROM tickets WHERE words @@ 'ht5:*'"):
+        assert await response(pg, sql) == "masked_value", sql
+    assert "parcel" in str(await response(pg, "SELECT words FROM tickets WHERE id = 1"))
+    early = await refusal(writer.client, "SELECT id FROM tickets WHERE id = 1 AND words @@ to_tsquery('parcel')")
+    assert "keys" not in early.message
+    for key in (1, 2):
+        done = await writer.run(f"UPDATE tickets SET subject = 'Solved' WHERE id = {key}")
+        assert WORDS[0].lower() not in str([done.shown, done.result.output]).lower()
+        await done.undo()
+    await writer.round_trip("DELETE FROM tickets WHERE id = 2")
+
+
+async def test_mysqls_search_of_a_column_with_a_secret_is_refused_with_a_way_out(my):
+    my.sql(
+        f"{TICKETS} CREATE FULLTEXT INDEX words ON tickets (body); INSERT INTO tickets VALUES {ROWS.format(WORDS[0])}"
+    )
+    error = await refusal(
+        my.connect(mask_credentials=True), "SELECT id FROM tickets WHERE MATCH (body) AGAINST ('parcel')"
+    )
+    assert (error.code, "LIKE" in error.message) == ("masked_value", True)
+    assert await response(my, "SELECT id FROM tickets WHERE body LIKE '%parcel%'") == [["1"]]
