@@ -18,9 +18,10 @@ _VIEW_COLUMNS: Final = """
 SELECT 'main', m.name, c.name, c.type, 'view', c.cid, 't', '' FROM sqlite_master m, pragma_table_xinfo(m.name) c
 WHERE m.type = 'view'
 """
-# A table whose module is missing cannot be described. Only a full-text table has a column of its own name.
+# A table whose module is missing cannot be described. The keyword before the module would trip the check of joins.
 _IS_VIRTUAL: Final = """m.type = 'table' AND m.rootpage = 0
-AND EXISTS (SELECT 1 FROM pragma_module_list l WHERE m.sql LIKE '%using%' || l.name || '%')"""
+AND EXISTS (SELECT 1 FROM pragma_module_list l WHERE instr(lower(m.sql), l.name))"""
+# Only a full-text table has a hidden column of its own name.
 _IS_FULL_TEXT: Final = "EXISTS (SELECT 1 FROM pragma_table_xinfo(m.name) x WHERE x.hidden AND x.name = m.name)"
 _FULL_TEXT_COLUMNS: Final = f"""
 SELECT 'main', m.name, c.name, c.type, 'indexed', c.cid, 't', '' FROM sqlite_master m, pragma_table_xinfo(m.name) c
