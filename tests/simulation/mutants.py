@@ -903,7 +903,7 @@ MUTANTS: Final[dict[str, Mutant]] = {
     "lumping": _of(merges_requests_with_the_same_values, Invariant.ONE_PER_REQUEST, world=RequestWorld),
     "lavish": _of(repeats_an_update_on_other_rows, Invariant.ONE_COMMAND, world=RetryWorld, first=1),
     "overzealous": _of(completes_with_the_whole_write, Invariant.STOPS_HOLD, world=HandoverWorld, first=57),
-    "halfway": _of(continues_after_a_reversed_call, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=889),
+    "halfway": _of(continues_after_a_reversed_call, Invariant.PLAN_IS_TRUE, world=RestoreWorld, first=114),
     "unasked": _of(runs_a_rolled_back_plan_again, Invariant.PLAN_IN_ORDER, world=FileWorld, first=4110),
     "eager": _of(makes_a_batch_for_every_request, Invariant.GHOSTS_KNOWN, world=BatchWorld, first=129),
     "dismissive": _of(fails_after_some_batches, Invariant.UNWOUND_IS_TRUE, world=BatchWorld),
