@@ -2,7 +2,7 @@
 
 from abc import abstractmethod
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import ClassVar, Final
@@ -52,7 +52,7 @@ class SecretSources(Part):
         no schema before its name. A view's column can have `view` as its key, and a full-text table's has `indexed`.
         A row without a column has the code of a view or a function in place of the type, or NULL if that cannot be
         read. The last value is the code of a generated column, `query` in the row with a view's code, and otherwise
-        empty.
+        empty. A table that is a part of an index has a row without a column too, with `index` as its key.
         """
 
     async def hidden_views(self, session: Session) -> dict[TableName, str]:
@@ -156,6 +156,7 @@ class Reached:
 
     `code` has that of the views and functions, by their names in lower case. It is blank if it cannot be read.
     `view_code` has the same for each view, also a materialized one, and `other_views` the views that it may reach.
+    `index_parts` are the named tables in which SQLite keeps an index.
     """
 
     reach: Reach
@@ -165,6 +166,7 @@ class Reached:
     code: dict[str, str]
     view_code: dict[TableName, str]
     other_views: list[StoredTable]
+    index_parts: Sequence[str] = ()
 
 
 class Relations:
@@ -203,7 +205,8 @@ class Relations:
             if not row[2]:
                 code[row[1].lower()] += f"{row[3] or ''}\n"
         if not reach.is_unknown:
-            return Reached(reach, named, [], views, code, _view_code(found), [])
+            index_parts = sorted(row[1] for row in found if row[4] == "index")
+            return Reached(reach, named, [], views, code, _view_code(found), [], index_parts)
         if (rows := rounds.rows(self._sources.relations(self._settings, None), is_required=True)) is not None:
             self._all_tables = rows
         known = {table.name for table in named}

@@ -27,15 +27,16 @@ _FULL_TEXT_COLUMNS: Final = f"""
 SELECT 'main', m.name, c.name, c.type, 'indexed', c.cid, 't', '' FROM sqlite_master m, pragma_table_xinfo(m.name) c
 WHERE {_IS_VIRTUAL} AND c.hidden = 0 AND {_IS_FULL_TEXT}
 """
-# A list of an index's words, or a part of it, has code that names its full-text table, as a search of that would.
+# A list of an index's words has code that names its full-text table, as a search of that would.
 _OTHER_VIRTUAL: Final = f"""
 SELECT 'main', m.name, NULL, m.sql, '', 0, 't', '' FROM sqlite_master m
 WHERE CASE WHEN {_IS_VIRTUAL} AND {{is_named}} THEN NOT {_IS_FULL_TEXT} END
 """
 _INDEX_PARTS: Final = f"""
-SELECT 'main', m.name, NULL, p.sql, '', 0, 't', ''
+SELECT 'main', m.name, NULL, '', 'index', 0, 't', ''
 FROM sqlite_master m, sqlite_master p WHERE p.type = 'table' AND p.rootpage = 0
 AND m.name IN ({", ".join(f"p.name || '_{suffix}'" for suffix in INDEX_SUFFIXES)})
+AND EXISTS (SELECT 1 FROM pragma_table_list(m.name) l WHERE l.type = 'shadow' AND l.name <> p.name)
 """
 
 

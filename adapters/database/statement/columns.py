@@ -55,7 +55,7 @@ class Reference:
     @cached_property
     def is_matched(self) -> bool:
         """Whether MySQL's MATCH searches one of its columns, which needs the table's own index."""
-        return any(node.find_ancestor(exp.MatchAgainst) for node in self.columns)
+        return self.kind == "mysql" and any(node.find_ancestor(exp.MatchAgainst) for node in self.columns)
 
     def owns(self, column: Node) -> bool:
         """Return whether a column is certainly this table's, if it stands where it sees the table."""

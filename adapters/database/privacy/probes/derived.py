@@ -406,7 +406,7 @@ def refuse_derived(found: Sequence[Derived]) -> None:
             continue
         label = each.probe.table.settings.location.label(".".join(each.name))
         problem = (
-            f"{label} is computed from {each.probe.label}, which may have a secret in a row that the statement can "
+            f"{label} can hold a part of {each.probe.label}, which may have a secret in a row that the statement can "
             f"reach. Name the other columns instead of *, or use {each.probe.label} itself, where the secret is masked."
         )
         if not each.is_early:

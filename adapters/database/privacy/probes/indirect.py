@@ -35,6 +35,8 @@ def refuse_indirect_probes(inspected: Inspected, reached: Reached, holders: Coll
     """Raises Rejected unless every use of such values is shown to be plain."""
     if reached.reach.is_direct:
         return
+    for name in reached.index_parts:
+        raise _refusal(f"{name} is a part of an index, which can keep the words of a deleted secret")
     tables = {table.name for table in (*reached.named, *reached.others)}
     held = sorted(name for name in holders if name[:2] in tables)
     for name, calls in _function_calls(inspected, reached):
@@ -60,8 +62,12 @@ def probed_code(inspected: Inspected, reached: Reached) -> dict[str, Reach]:
 
 
 def called_code(inspected: Inspected, reached: Reached) -> list[Reach]:
-    """Return the code of the application's functions that the statements call, however they use the results."""
-    return [_with_code(reached, reached.code[name]) for name, _ in _function_calls(inspected, reached)]
+    """Return the code of the functions that the statements call, however they use the results.
+
+    A function without code, such as `ts_stat`, runs a query that is among the statement's constants.
+    """
+    codes = (reached.code[name].strip() for name, _ in _function_calls(inspected, reached))
+    return [_with_code(reached, code) if code else Reach(inspected.kind, reached.reach.sql) for code in codes]
 
 
 def _function_calls(inspected: Inspected, reached: Reached) -> Iterator[tuple[str, list[Node] | None]]:

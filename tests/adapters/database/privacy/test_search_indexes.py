@@ -29,8 +29,6 @@ SQLITE_PROBES = (
     "SELECT substr(body, 14) FROM words",
     "SELECT * FROM found",
     "SELECT * FROM terms",
-    "SELECT hex(block) FROM words_data",
-    "SELECT hex(root) FROM words_segdir",
     "SELECT * FROM words_content",
     "SELECT * FROM words",
 )
@@ -73,6 +71,16 @@ async def test_no_search_is_refused_in_an_index_without_secrets(lite, module):
     assert await response(lite, "SELECT rowid FROM words WHERE words MATCH 'parcel'") == [["1"]]
 
 
+@pytest.mark.parametrize(("module", "part", "own"), [("fts5", "data", "segdir"), ("fts4", "segdir", "data")])
+async def test_the_bytes_of_an_index_are_refused_because_they_keep_deleted_words(lite, module, part, own):
+    lite.sql(with_index(f"{module}(subject, body)", ROWS.format(WORDS[0])))
+    lite.sql(f"DELETE FROM words WHERE rowid = 2; CREATE TABLE words_{own} AS SELECT 1 AS id")
+    assert WORDS[0].lower() in str(lite.sql(f"SELECT * FROM words_{part}"))
+    assert await response(lite, f"SELECT * FROM words_{part}") == "masked_value"
+    assert WORDS[0].lower() not in str(await response(lite, "SELECT * FROM terms"))
+    assert await response(lite, f"SELECT * FROM words_{own}") == [["1"]]
+
+
 async def test_a_table_whose_module_is_missing_does_not_stop_a_query_with_its_name(lite):
     code = "CREATE VIRTUAL TABLE subject USING vec0(a)"
     lite.sql(f"""{TICKETS} INSERT INTO tickets VALUES (1, 'Late', ''); PRAGMA writable_schema = ON;
@@ -89,6 +97,8 @@ async def test_a_search_vector_that_a_trigger_fills_is_judged_by_its_row(pg):
     writer = Writer(pg, schema, mask_credentials=True)
     for sql in ("SELECT words FROM tickets", "SELECT * FROM tickets", "SELECT id FROM tickets WHERE words @@ 'ht5:*'"):
         assert await response(pg, sql) == "masked_value", sql
+    assert await response(pg, "SELECT word FROM ts_stat('SELECT words FROM tickets')") == "masked_value"
+    assert await response(pg, "SELECT id FROM tickets WHERE to_tsvector(body) @@ to_tsquery('parcel')") == [["1"]]
     assert "parcel" in str(await response(pg, "SELECT words FROM tickets WHERE id = 1"))
     early = await refusal(writer.client, "SELECT id FROM tickets WHERE id = 1 AND words @@ to_tsquery('parcel')")
     assert "keys" not in early.message
