@@ -1,8 +1,10 @@
 """The port for one WordPress site, and the values that cross it."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
+from urllib.parse import urlsplit
 
 from execution.articles.ports.site_structure import SiteStructure
 from execution.articles.ports.terms import SiteTerms
@@ -79,6 +81,12 @@ class Rendering:
     permalink: str = ""
     dated: bool = False
     categories: tuple[int, ...] = ()
+
+    def has_id_in_permalink(self, post_id: str, *, is_page: bool) -> bool:
+        """A number in the host is no ID. Nor is one in a page's path, which consists of slugs."""
+        parts = urlsplit(self.permalink)
+        searched = parts.query if is_page else f"{parts.path}?{parts.query}"
+        return post_id in re.findall(r"\d+", searched)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -346,9 +346,7 @@ async def _expected_permalink_fields(
         return {"url": live_url(params.edit["url"], params.url)}
     fields = resolved_site_fields(context)
     moves = "parent" in fields or (draft.dated and "date_gmt" in fields)
-    # A page's path consists of slugs, so a number in it is not the page's ID.
-    searched = draft.permalink.partition("?")[2] if params.post_type == "page" else draft.permalink
-    has_id = re.search(rf"(?<![\d.:]){draft_receipt(context).resource_id}(?!\d)", searched)
+    has_id = draft.has_id_in_permalink(draft_receipt(context).resource_id, is_page=params.post_type == "page")
     sets_primary = PRIMARY_CATEGORY in fields
     keeps_categories = params.edit is not None and "categories" not in params.named and not sets_primary
     keeps_path = draft.dated or keeps_categories or params.post_type != "post"
