@@ -69,7 +69,8 @@ class Reach:
         """Whether it may use SQLite's full-text index: with MATCH, or with the table's name as a column or a call."""
         name = rf"""["'`\[]?{_alone(table)}["'`\]]?+"""
         plain = rf"(?<!distinct)\s++(?:from|join)\s++(?:\w+\.)?{name}(?!\s*+[(/-])|{name}\.(?=[\w*\"])"
-        rest = re.sub(plain, " ", " ".join(self._text.split()))
+        text = " ".join(self._text.split())
+        rest = text if "--" in text else re.sub(plain, " ", text)  # a comment can end with FROM
         return self.mentions("match") or bool(re.search(_alone(table), rest))
 
     def may_use(self, table: str, column: str) -> bool:

@@ -411,7 +411,7 @@ def refuse_derived(found: Sequence[Derived]) -> None:
         )
         if not each.is_early:
             problem += " Or limit the statement to the other rows, by comparing their keys or names with constants."
-        if each.name == each.probe.table.name:
+        if each.probe.table.is_full_text and each.name == each.probe.table.name:
             problem = f"The full-text index of {each.probe.label} may have a secret. {USE_LIKE}"
         if each.is_unread:
             problem = (

@@ -35,8 +35,8 @@ def refuse_indirect_probes(inspected: Inspected, reached: Reached, holders: Coll
     """Raises Rejected unless every use of such values is shown to be plain."""
     if reached.reach.is_direct:
         return
-    for name in reached.index_parts:
-        raise _refusal(f"{name} is a part of an index, which can keep the words of a deleted secret")
+    if reached.index_parts:
+        raise _refusal(f"{reached.index_parts[0]} is a part of an index, which can keep the words of a deleted secret")
     tables = {table.name for table in (*reached.named, *reached.others)}
     held = sorted(name for name in holders if name[:2] in tables)
     for name, calls in _function_calls(inspected, reached):

@@ -26,6 +26,7 @@ SQLITE_PROBES = (
     "SELECT rowid FROM main.\"words\" /**/ ('Ht5*')",
     "SELECT rowid FROM words AS w WHERE w.words = 'Ht5*'",
     "SELECT rowid FROM words WHERE body LIKE '%Ht5%'",
+    "SELECT rowid FROM words WHERE -- from\nwords = 'Ht5*'",
     "SELECT substr(body, 14) FROM words",
     "SELECT * FROM found",
     "SELECT * FROM terms",
