@@ -47,7 +47,7 @@ async def test_a_step_on_a_system_that_the_articles_approver_lacks_waits_for_som
     signed = f"--hash {(await chain.shown(proposed))['content_hash']} --operator-key {chain.home}/operators/ann.pem"
     await chain.room.remit(f"approve {proposed['command_id']} {signed}")
 
-    view = await chain.until(proposed, lambda view: view.waiting_step and chain.engines.announced)
+    view = await chain.until(proposed, lambda view: view.state == "AWAITING_APPROVAL" and chain.engines.announced)
     assert (view.live, chain.social.posted) == (True, [])
     await chain.sign({"command_id": view.waiting_step, "state": "AWAITING_APPROVAL"})
     await chain.until(proposed, lambda view: view.done)
