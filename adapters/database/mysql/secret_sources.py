@@ -40,7 +40,7 @@ class MysqlSecretSources(SecretSources):
 
     as_text = "CAST({} AS char)"
 
-    def relations(self, settings: Settings, names: Collection[str] | None) -> str:
+    def relations(self, settings: Settings, names: Collection[str] | None, types: Collection[str] = ()) -> str:
         """Return the query that describes whatever has one of these names, or else all tables."""
         chosen = f"table_schema = {literal(database_name(settings))}"
         if names is not None:

@@ -12,6 +12,7 @@ from adapters.database.connection.client import Database
 from adapters.database.connection.rounds import together
 from adapters.database.connection.session import Session
 from adapters.database.postgresql.effects import RUNS_TEXT
+from adapters.database.postgresql.search_columns import HAS_WORDS
 from adapters.database.postgresql.trigger_code import readable_code, searched_schemas
 from adapters.database.rows.catalog import (
     Catalog,
@@ -157,7 +158,7 @@ SELECT json_build_object(
       'default', coalesce(pg_get_expr(adbin, adrelid), pg_get_expr(typdefaultbin, 0), ''),
       'key_collation', {_collation("attcollation")},
       'is_text', typcategory = 'S', 'is_required', attnotnull,
-      'is_generated', attgenerated <> '', 'is_serial', attidentity <> '',
+      'is_generated', attgenerated <> '', 'is_serial', attidentity <> '', 'has_words', {HAS_WORDS},
       'is_hidden', NOT (has_column_privilege($3::name, me.oid, attnum, 'select')
                         AND has_schema_privilege($3::name, me.relnamespace, 'usage')))
     FROM pg_attribute JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum

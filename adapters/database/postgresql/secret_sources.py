@@ -6,11 +6,11 @@ from collections.abc import Collection
 from typing import Final
 
 from adapters.database.postgresql.column_types import USER_SCHEMAS
+from adapters.database.postgresql.search_columns import SEARCH_CODE, SEARCH_TYPES
 from adapters.database.privacy.relations import SecretSources
 from adapters.database.settings import Settings, literal
 
 # Under row security, a sample in the order of the primary key could pass over all the rows that a policy hides.
-# A trigger or the application fills a search vector, so it counts as generated from the other columns.
 _TABLES: Final = f"""
 SELECT n.nspname, c.relname, attname,
   (SELECT CASE typtype WHEN 'e' THEN 'enum' WHEN 'd' THEN format_type(typbasetype, NULL) ELSE format_type(oid, NULL) END
@@ -21,10 +21,7 @@ SELECT n.nspname, c.relname, attname,
   attnum, pg_table_is_visible(c.oid),
   CASE WHEN attgenerated <> '' THEN (
     SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = c.oid AND adnum = attnum)
-  WHEN atttypid = 'tsvector'::regtype AND c.relkind IN ('r', 'p') THEN (
-    SELECT coalesce('words_of(' || string_agg(quote_ident(a.attname), ', ' ORDER BY a.attnum) || ')', '')
-    FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
-      AND a.atttypid <> 'tsvector'::regtype)
+  WHEN c.relkind IN ('r', 'p') THEN {{search_code}}
   ELSE '' END
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 JOIN pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped
@@ -77,9 +74,11 @@ class PostgresqlSecretSources(SecretSources):
         """Return the query for the application's SECURITY DEFINER functions, which every login can call by default."""
         return _DEFINERS.format(own_schema=literal(settings.marker_schema))
 
-    def relations(self, settings: Settings, names: Collection[str] | None) -> str:
+    def relations(self, settings: Settings, names: Collection[str] | None, types: Collection[str] = ()) -> str:
         """Return the query that describes whatever has one of these names, or else all tables."""
         if names is None:
-            return f"{_TABLES} AND NOT c.relispartition AND c.relkind <> 'v' UNION ALL {_MATERIALIZED}"
+            tables = _TABLES.format(search_code=SEARCH_CODE)
+            return f"{tables} AND NOT c.relispartition AND c.relkind <> 'v' UNION ALL {_MATERIALIZED}"
         # The subquery keeps the planner from scanning a whole catalog when there are many names.
-        return _NAMED.format(names=f"ANY (ARRAY(SELECT unnest(ARRAY[{', '.join(map(literal, names))}]::name[])))")
+        listed = f"ANY (ARRAY(SELECT unnest(ARRAY[{', '.join(map(literal, names))}]::name[])))"
+        return _NAMED.format(names=listed, search_code="''" if SEARCH_TYPES.isdisjoint(types) else SEARCH_CODE)

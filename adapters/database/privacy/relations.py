@@ -22,6 +22,8 @@ from adapters.database.settings import Settings
 from adapters.database.verdicts import Verdicts
 
 _VIEW_DEPTH_MAX: Final = 8
+OTHER_SOURCE: Final = "\n;SELECT "
+"""In the code of a generated column, this starts each query for the columns of another table that fill it."""
 
 
 class SecretSources(Part):
@@ -45,7 +47,7 @@ class SecretSources(Part):
         return ""
 
     @abstractmethod
-    def relations(self, settings: Settings, names: Collection[str] | None) -> str:
+    def relations(self, settings: Settings, names: Collection[str] | None, types: Collection[str] = ()) -> str:
         """Return the query that describes whatever has one of these names, or else all tables.
 
         Its rows are like those of `SampleSql.columns`, followed by the column's position, and by `t` if the table needs
@@ -53,6 +55,7 @@ class SecretSources(Part):
         A row without a column has the code of a view or a function in place of the type, or NULL if that cannot be
         read. The last value is the code of a generated column, `query` in the row with a view's code, and otherwise
         empty. A table that is a part of an index has a row without a column too, with `index` as its key.
+        `types` are those that the columns had last time. A column of another type may lack its code.
         """
 
     async def hidden_views(self, session: Session) -> dict[TableName, str]:
@@ -192,7 +195,8 @@ class Relations:
         """
         reach = self._follow(sql, described, names)
         for _ in range(_VIEW_DEPTH_MAX):
-            rows = rounds.rows(self._sources.relations(self._settings, sorted(reach.names)), is_required=True)
+            types = {row[3] for name in reach.names for row in described.get(name.lower(), ()) if row[2]}
+            rows = rounds.rows(self._sources.relations(self._settings, sorted(reach.names), types), is_required=True)
             if rows is None or not self._update(described, reach.names, rows):
                 break
             reach = self._follow(sql, described, names)
@@ -227,8 +231,11 @@ class Relations:
         for _ in range(_VIEW_DEPTH_MAX):
             names = set(map(str.lower, reach.names)) - followed
             followed |= names
-            for code in {row[3] for name in names for row in described.get(name, ()) if not row[2]}:
+            rows = [row for name in names for row in described.get(name, ())]
+            for code in {row[3] for row in rows if not row[2]}:
                 reach.include(code)
+            for sources in {row[7].partition(OTHER_SOURCE)[2] for row in rows if row[2]} - {""}:
+                reach.names |= Reach(reach.kind, sources).names
         return reach
 
     def _update(self, described: dict[str, list[Row]], names: Collection[str], rows: Iterable[Row]) -> bool:

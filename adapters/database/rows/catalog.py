@@ -59,6 +59,7 @@ class Column:
         collation: Its collation, where a value must name it to be compared as the column is.
         key_collation: The SQL name of the collation by which foreign keys to it are compared, if they must name it.
         is_invisible: An INSERT without a column list skips it.
+        has_words: A trigger or the application fills it with the words of other columns, for a search.
     """
 
     name: str
@@ -78,11 +79,12 @@ class Column:
     collation: str = ""
     key_collation: str = ""
     is_invisible: bool = False
+    has_words: bool = False
 
     @property
     def is_derived(self) -> bool:
-        """Whether it is computed from the row's other columns. A trigger or the application fills a search vector."""
-        return self.is_generated or self.base == "tsvector"
+        """Whether it is computed from other columns."""
+        return self.is_generated or self.has_words
 
 
 @dataclass(frozen=True)

@@ -43,7 +43,7 @@ AND EXISTS (SELECT 1 FROM pragma_table_list(m.name) l WHERE l.type = 'shadow' AN
 class SqliteSecretSources(SecretSources):
     """The schema table has the code of views."""
 
-    def relations(self, settings: Settings, names: Collection[str] | None) -> str:
+    def relations(self, settings: Settings, names: Collection[str] | None, types: Collection[str] = ()) -> str:
         """Return the query that describes whatever has one of these names, or else all tables."""
         if names is None:
             return _TABLES

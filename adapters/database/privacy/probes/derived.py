@@ -31,7 +31,7 @@ from adapters.database.privacy.probes.search import ProbeSearch, table_of
 from adapters.database.privacy.probes.statements import Inspected
 from adapters.database.privacy.probes.uses import Depth, Use, uses_of
 from adapters.database.privacy.query_rounds import QueryRounds
-from adapters.database.privacy.relations import Reached, SecretSources, StoredTable
+from adapters.database.privacy.relations import OTHER_SOURCE, Reached, SecretSources, StoredTable
 from adapters.database.privacy.statement_reach import Reach
 from adapters.database.settings import Settings, quoted
 from adapters.database.statement.columns import Reference, may_reach, references
@@ -231,10 +231,13 @@ class _Tracer:
             name = (*table.name, column)
             if column.lower() not in access.columns or not self._is_followed(name, access.through):
                 continue
-            expression = self._sources.generation(code, column)
+            own_code, *others = code.split(OTHER_SOURCE)
+            for query in others:
+                yield from self._of_code(Reach(self._kind, f"SELECT {query}"), (*access.through, name))
+            expression = self._sources.generation(own_code, column)
             inspected, tree = parsed(f"SELECT {expression} FROM {quoted(*table.name)}", self._kind)
             reference = next((each for each, _ in self._references(tree)), None) if tree else None
-            mentioned = Reach(self._kind, expression or code)
+            mentioned = Reach(self._kind, expression or own_code)
             sources = [each for each in table.columns if each != column and mentioned.mentions(each)]
             inner = replace(access, columns=set(map(str.lower, sources)), through=(*access.through, name))
             for source in sources:

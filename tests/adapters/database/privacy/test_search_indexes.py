@@ -110,6 +110,42 @@ async def test_a_search_vector_that_a_trigger_fills_is_judged_by_its_row(pg):
     await writer.round_trip("DELETE FROM tickets WHERE id = 2")
 
 
+FILLING = """CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+      DELETE FROM "Search" WHERE ticket = NEW.id;
+      INSERT INTO public."Search"
+        VALUES (NEW.id, to_tsvector(NEW.body), regexp_split_to_array(lower(NEW.body), '[ _-]'));
+      RETURN NEW; END $$;
+    CREATE TRIGGER fill AFTER INSERT OR UPDATE ON tickets FOR EACH ROW EXECUTE FUNCTION fill();"""
+
+
+@pytest.mark.services
+@pytest.mark.parametrize("token", ["ghp_{}", "xoxb-2837465918-4827361950-{}", "is old and"])
+async def test_a_separate_search_table_is_judged_by_the_table_that_fills_it(pg, token):
+    schema = f"""{TICKETS}
+        CREATE TABLE "Search" (ticket integer PRIMARY KEY REFERENCES tickets ON DELETE CASCADE,
+          doc tsvector, words text[]);
+        CREATE TABLE by_app (ticket integer PRIMARY KEY REFERENCES tickets ON DELETE CASCADE, doc tsvector);
+        CREATE TABLE notes (id integer PRIMARY KEY, ticket integer REFERENCES tickets, doc tsvector, tags text[]);
+        {FILLING} INSERT INTO tickets VALUES {ROWS.replace("ghp_{}", token).format(WORDS[0])};
+        INSERT INTO by_app SELECT id, to_tsvector(body) FROM tickets;
+        INSERT INTO notes VALUES (1, 1, 'late', '{{new}}')"""
+    writer = Writer(pg, schema, mask_credentials=True)
+    reads = (
+        'SELECT doc FROM "Search"',
+        'SELECT words FROM "Search"',
+        'SELECT unnest(words) FROM "Search" WHERE ticket = 2',
+        "SELECT * FROM by_app",
+        "SELECT word FROM ts_stat('SELECT doc FROM by_app')",
+    )
+    is_refused = [await response(pg, sql) == "masked_value" for sql in reads]
+    assert is_refused == ["{}" in token] * len(reads)
+    assert await response(pg, 'SELECT ticket FROM "Search" ORDER BY 1') == [["1"], ["2"]]
+    assert await response(pg, "SELECT doc, tags FROM notes") == [["'late'", "{new}"]]
+    for sql in ("DELETE FROM tickets WHERE id = 2", 'DELETE FROM "Search" WHERE ticket = 2'):
+        assert WORDS[0].lower() not in str((await writer.propose(sql)).shown).lower(), sql
+    await writer.round_trip('DELETE FROM "Search" WHERE ticket = 2')
+
+
 async def test_mysqls_search_of_a_column_with_a_secret_is_refused_with_a_way_out(my):
     my.sql(
         f"{TICKETS} CREATE FULLTEXT INDEX words ON tickets (body); INSERT INTO tickets VALUES {ROWS.format(WORDS[0])}"
