@@ -27,7 +27,7 @@ from tests.adapters.database.privacy.twin_drawing import SCHEMA, Drawn, draw
 from tests.adapters.database.wrapping import wrapped
 from tests.adapters.database.writing import call_of
 from tests.support.connectors import connector_home
-from tests.support.database.reads import client_of, query
+from tests.support.database.reads import client_of, query, refusal
 
 pytestmark = pytest.mark.slow
 
@@ -178,11 +178,15 @@ def grouped(findings, drawn_with):
 async def require_masks_in_plain_reads(side):
     """Setup could also pass this test by leaving the columns out."""
     await side.restart()
+    typed = list(twin_data.typed_columns(twin_data.dialect_of(side.db)))
+    if "words" in typed:  # a search vector may have been made from the other secrets in its row
+        typed.remove("words")
+        assert (await refusal(side.client, "SELECT words FROM parcel WHERE id = 2")).code == "masked_value"
     for sql in (
         "SELECT config, headers, url FROM app WHERE id = 2",
         "SELECT config, headers, url FROM delivery WHERE id = 2",
         "SELECT option_value FROM options WHERE option_name = 'smtp_password'",
-        f"SELECT {', '.join(twin_data.typed_columns(twin_data.dialect_of(side.db)))} FROM parcel WHERE id = 2",
+        f"SELECT {', '.join(typed)} FROM parcel WHERE id = 2",
     ):
         (row,) = (await query(side.client, sql))["rows"]
         assert all(CREDENTIAL_MASK in value for value in row), row
