@@ -46,6 +46,7 @@ _SHORT_NUMBER: Final = re.compile(r"-?[0-9.]{1,18}")
 _UUID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _SAME_DIGITS: Final = str.maketrans("123456789", "000000000")
 _WORD_VALUE: Final = re.compile(r'(?:s:\d++:)?"(?P<word>[^\s"\\]{4,512}+)"')
+_SEARCH_WORD: Final = re.compile(r"""'([^\s'"\\]{6,}+)':\d""")
 _EXAMPLE_SECRETS: Final = ("x7k2m5zr3vb6nwt9q4jd", "483920")
 _NESTED_CHARS_MIN: Final = 8
 _DEPTH_MAX: Final = 8
@@ -131,6 +132,8 @@ class Masker:
     def spans(self, text: str, settings: Collection[str] = ()) -> list[Span]:
         """Return the secrets of a value, in order and without overlaps."""
         found = [] if not settings and self._is_plain(text) else self._search(text, settings)
+        if found and "':" in text:
+            found = _merged([*found, *_search_words(text, found)])
         is_whole = found == [Span(0, len(text))]
         if is_whole or self.depth >= _DEPTH_MAX or not has_nested_values(text):
             return found
@@ -269,6 +272,14 @@ def _examples_of_forms(texts: Collection[str], whole: str) -> list[str]:
         return list(texts)
     pairs = list(zip(forms, texts, strict=True))
     return list({*dict(pairs).values(), *dict(reversed(pairs)).values()})
+
+
+def _search_words(text: str, secrets: Sequence[Span]) -> Iterator[Span]:
+    """Yield the words of these secrets in a search vector, which an audit's copy of a row has beside their text."""
+    lowered = "\0".join({text[start:end].lower() for start, end, _ in secrets} - {CREDENTIAL_MASK})
+    for word in _SEARCH_WORD.finditer(text):
+        if word[1].lower() in lowered:
+            yield Span(*word.span(1))
 
 
 def _is_word_of_sentence(text: str, start: int, end: int) -> bool:

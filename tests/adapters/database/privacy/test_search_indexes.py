@@ -146,6 +146,21 @@ async def test_a_separate_search_table_is_judged_by_the_table_that_fills_it(pg, 
     await writer.round_trip('DELETE FROM "Search" WHERE ticket = 2')
 
 
+@pytest.mark.services
+@pytest.mark.parametrize("token", ["ghp_{}", "xoxb-2837465918-4827361950-{}", "glpat-{:.20}", "password={:.12}"])
+async def test_an_audits_copy_of_a_row_has_no_words_of_its_secret(pg, token):
+    pg.sql(f"""{TICKETS} CREATE TABLE audit (id integer PRIMARY KEY, new jsonb, line text);
+        ALTER TABLE tickets ADD words tsvector GENERATED ALWAYS AS (to_tsvector('english', body)) STORED;
+        INSERT INTO tickets VALUES {ROWS.replace("ghp_{}", token).format(WORDS[0])};
+        INSERT INTO audit SELECT id, to_jsonb(tickets), tickets::text FROM tickets""")
+    part = WORDS[0][:12].lower()
+    for selected in ("new", "new ->> 'words'", "new - 'body'"):
+        shown = str(await response(pg, f"SELECT {selected} FROM audit WHERE id = 2"))
+        assert (part in shown.lower(), "401" in shown) == (False, True), selected
+    assert part not in str(await response(pg, "SELECT line FROM audit")).lower()
+    assert await response(pg, f"SELECT id FROM audit WHERE new ->> 'words' LIKE '%{part}%'") == []
+
+
 async def test_mysqls_search_of_a_column_with_a_secret_is_refused_with_a_way_out(my):
     my.sql(
         f"{TICKETS} CREATE FULLTEXT INDEX words ON tickets (body); INSERT INTO tickets VALUES {ROWS.format(WORDS[0])}"
